@@ -1,11 +1,11 @@
 /** The leases of one shard, from their grant until their lock is released or left on the servers. */
 import type { ReleaseReport } from "../quorum/lock.ts";
+import type { FleetContext } from "../quorum/shared.ts";
 import { removeFrom } from "../support/unordered.ts";
 import { slotIn } from "../table/names.ts";
-import type { Acquisition, Home } from "../waiting/acquirer.ts";
 import type { Instant } from "../clock/clock.ts";
 import { KeptLocks } from "./kept-locks.ts";
-import type { LeaseControl } from "./lease-control.ts";
+import type { Holding, LeaseControl } from "./lease-control.ts";
 import type { Work } from "./terms.ts";
 
 /** A client whose release has told a waiter leaves it the key for so many of the release's round trips. */
@@ -15,10 +15,10 @@ const UNCONFIRMED_MAX = 1_024;
 
 export class HeldLeases {
   readonly kept: KeptLocks;
-  readonly #held: Acquisition[] = [];
+  readonly #held: Holding[] = [];
   #isClosed = false;
 
-  constructor(context: Pick<Home, "background" | "clock">) {
+  constructor(context: Pick<FleetContext, "background" | "clock">) {
     this.kept = new KeptLocks(context);
   }
 
@@ -31,12 +31,12 @@ export class HeldLeases {
     return this.#held.length > 0 || this.kept.storing.count > 0;
   }
 
-  add(acquisition: Acquisition): void {
-    acquisition.index = this.#held.push(acquisition) - 1;
+  add(holding: Holding): void {
+    holding.index = this.#held.push(holding) - 1;
   }
 
-  remove(acquisition: Acquisition): void {
-    removeFrom(this.#held, acquisition);
+  remove(holding: Holding): void {
+    removeFrom(this.#held, holding);
   }
 
   /** Call when a server has returned, and may lack the lock of any key that it `has`. */

@@ -7,10 +7,10 @@ import { sleep } from "../clock/latch.ts";
 import { OpenCalls } from "../clock/open-calls.ts";
 import type { HeldLock, ReleaseReport } from "../quorum/lock.ts";
 import type { Round } from "../quorum/round.ts";
-import type { Home } from "../waiting/acquirer.ts";
+import type { FleetContext } from "../quorum/shared.ts";
 import { retryMs } from "../waiting/patience.ts";
 
-type Context = Pick<Home, "background" | "clock">;
+type Context = Pick<FleetContext, "background" | "clock">;
 
 export class KeptLocks {
   /** Locks whose end too few servers know. A closing locker waits for them. */

@@ -7,16 +7,21 @@
 import { type Clock, type Instant, ROUNDING_MS, type Timer } from "../clock/clock.ts";
 import type { OpenCalls } from "../clock/open-calls.ts";
 import { afterRunning } from "../clock/running-time.ts";
+import type { SystemClock } from "../clock/system-clock.ts";
 import { guardMs } from "../clock/validity.ts";
 import { LeaseLostError } from "../errors.ts";
+import type { Fleets } from "../quorum/fleet.ts";
 import type { HeldLock, ReleaseReport } from "../quorum/lock.ts";
 import { verify } from "../quorum/reads.ts";
 import type { Round } from "../quorum/round.ts";
-import type { Acquisition } from "../waiting/acquirer.ts";
+import type { FleetContext } from "../quorum/shared.ts";
+import type { LineEntry, Lines } from "../waiting/lines.ts";
+import type { Notices } from "../waiting/notices.ts";
 import { despitePauses } from "../waiting/patience.ts";
 import { Handle } from "./handle.ts";
+import type { KeptLocks } from "./kept-locks.ts";
 import { emitLost, emitReleased } from "./lease-events.ts";
-import { Lease } from "./lease.ts";
+import { controlIn, Lease } from "./lease.ts";
 import type { LockKeys } from "./lock-keys.ts";
 import { type Explanation, explanationOf } from "./loss-texts.ts";
 import { Renewal } from "./renewal.ts";
@@ -35,9 +40,38 @@ const YOUNG_FRACTION = 1 / 8;
 /** On a quorum, youth ends on this grid, and the servers then learn the fence. Sooner would cost more locks a third request. */
 const ANNOUNCE_MS = 100;
 
+/** What a lease needs of the `Acquisition` that has got it. */
+export interface Holding extends LineEntry {
+  readonly home: LeaseHome;
+  readonly control: LeaseControl | undefined;
+  readonly attempts: number;
+  readonly handedOutAt: Instant;
+  index: number;
+  onReleaseWritten: (() => void) | undefined;
+  doneUntil: Instant | undefined;
+}
+
+/** What the leases of one shard share. */
+interface LeaseHome extends FleetContext {
+  readonly clock: SystemClock;
+  readonly fleets: Fleets;
+  readonly lines: Lines;
+  readonly notices: Notices | undefined;
+  readonly open: OpenCalls;
+  readonly ignoresGarbage?: boolean;
+  readonly held: {
+    readonly kept: KeptLocks;
+    remove(holding: Holding): void;
+    release(control: LeaseControl, work: Work): Promise<ReleaseReport>;
+  };
+}
+
+/** The library's side of a lease. Only a `LeaseControl` makes leases. */
+export const controlOf = controlIn as (lease: Lease) => LeaseControl;
+
 export class LeaseControl {
   readonly lease: Lease = new Lease(this);
-  readonly terms: Acquisition;
+  readonly terms: Holding;
   readonly lock: HeldLock;
   readonly clock: Clock;
   readonly acquiredAt: Instant;
@@ -78,7 +112,7 @@ export class LeaseControl {
   #report: Promise<ReleaseReport> | undefined;
   #onRelease: ((report: Promise<ReleaseReport>) => void) | undefined;
 
-  constructor(lock: HeldLock, terms: Acquisition) {
+  constructor(lock: HeldLock, terms: Holding) {
     const { clock } = terms.home;
     this.terms = terms;
     this.lock = lock;

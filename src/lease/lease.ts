@@ -3,21 +3,51 @@
  * The lock as its user sees it.
  * Trusted: the kernel relies on this file to return the kernel's `isHeld()` and fence unchanged.
  */
+import type { Instant } from "../clock/clock.ts";
 import { assert } from "../support/assert.ts";
 import { OwnAbort } from "../support/callbacks.ts";
 import { checkCalls, NO_ARGUMENTS, warnOfUnknownOptions } from "../call-forms.ts";
 import { LeaseLostError, OptionRangeError } from "../errors.ts";
-import type { ReleaseReport } from "../quorum/lock.ts";
-import type { LeaseControl } from "./lease-control.ts";
-import type { LeaseRequest, LeaseToken, ReleaseOptions } from "./terms.ts";
+import type { HeldLock, ReleaseReport } from "../quorum/lock.ts";
+import type { LockKeys } from "./lock-keys.ts";
+import type { LeaseRequest, LeaseToken, ReleaseOptions, Work } from "./terms.ts";
 
-/** @internal The library's side of a lease. */
-export let controlOf: (lease: Lease) => LeaseControl;
+/** What a lease asks of its `LeaseControl`. */
+interface Control {
+  readonly asked: LockKeys;
+  readonly lock: HeldLock;
+  readonly terms: {
+    readonly call: LeaseRequest;
+    readonly home: { readonly lines: { waitingFor(terms: { readonly call: LeaseRequest }): number } };
+  };
+  readonly endsAt: Instant;
+  readonly validUntil: Instant;
+  readonly isInDoubt: boolean;
+  readonly isReleased: boolean;
+  isTold: boolean;
+  handOut(): Lease;
+  signal(Controller: typeof OwnAbort): AbortSignal;
+  remainingMs(): number;
+  isHeld(): boolean;
+  loseIfInDoubt(): void;
+  lossOfWork(): LeaseLostError | undefined;
+  throwIfEnded(): void;
+  resolveDoubt(): Promise<unknown> | undefined;
+  verify(): Promise<"held" | "lost" | "unknown">;
+  extend(ttlMs?: number): Promise<void>;
+  downgrade(): Promise<void>;
+  refresh(): Promise<"extended" | "verified">;
+  detach(): Promise<LeaseToken>;
+  release(said?: Work): Promise<ReleaseReport>;
+}
+
+/** @internal For `controlOf`. */
+export let controlIn: (lease: Lease) => Control;
 
 /** @internal Returns the caller's lease. It must be the one made for this call: two callers with one lease would both hold the lock. */
 export function ownLease(lease: Lease, call: Pick<LeaseRequest, "asked">): Lease {
-  assert(controlOf(lease).asked === call.asked, "a call would get the lease of another call");
-  return controlOf(lease).handOut();
+  assert(controlIn(lease).asked === call.asked, "a call would get the lease of another call");
+  return controlIn(lease).handOut();
 }
 
 /**
@@ -26,10 +56,10 @@ export function ownLease(lease: Lease, call: Pick<LeaseRequest, "asked">): Lease
  * Unless its call named `ttlMs` or `autoExtend`, it is extended until its release.
  */
 export class Lease implements AsyncDisposable {
-  readonly #control: LeaseControl;
+  readonly #control: Control;
 
   static {
-    controlOf = (lease) => lease.#control;
+    controlIn = (lease) => lease.#control;
     checkCalls(this.prototype, {
       assertHeld: { takes: ["minMs"] },
       extend: { takes: ["ttlMs"] },
@@ -44,7 +74,7 @@ export class Lease implements AsyncDisposable {
   }
 
   /** @internal */
-  constructor(control: LeaseControl) {
+  constructor(control: Control) {
     this.#control = control;
     // For `const { release } = lease`. `bind` is slow for a method whose name was redefined.
     // V8 would make a function that is assigned directly in its old space, where it keeps the whole lock until a full garbage collection.

@@ -1,9 +1,11 @@
 /** Why a lease has expired, where its process or its horizon is the cause, and which option helps. */
+import type { Clock, Instant } from "../clock/clock.ts";
+import type { SystemClock } from "../clock/system-clock.ts";
 import type { NodeReport } from "../errors.ts";
+import type { HeldLock } from "../quorum/lock.ts";
 import { reportsOf } from "../quorum/reports.ts";
-import type { LeaseControl } from "./lease-control.ts";
 import { BEAT_FRACTION } from "./renewal.ts";
-import type { DetectedLoss } from "./terms.ts";
+import type { DetectedLoss, LeaseRequest } from "./terms.ts";
 
 /** What a `LeaseLostError` says beyond its cause. */
 export interface Explanation {
@@ -11,11 +13,16 @@ export interface Explanation {
   readonly what?: string | undefined;
 }
 
+/** What an explanation needs of a `LeaseControl`. */
+interface LostLease {
+  readonly clock: Clock;
+  readonly endsAt: Instant;
+  readonly lock: HeldLock;
+  readonly terms: { readonly call: LeaseRequest; readonly home: { readonly clock: SystemClock } };
+}
+
 /** A stall is the cause if it has cost a renewing lease as much time as lies between two extensions. */
-export function explanationOf(
-  { clock, endsAt, lock, terms }: LeaseControl,
-  cause: DetectedLoss,
-): Explanation {
+export function explanationOf({ clock, endsAt, lock, terms }: LostLease, cause: DetectedLoss): Explanation {
   const { fleet, round, validUntil, confirmedAt, ttlMs } = lock;
   const { horizonMs } = fleet.terms;
   const nodes = round?.win === undefined ? reportsOf(fleet, round, lock.claim()) : [];

@@ -2,16 +2,18 @@
 import type { Instant, Timer } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
 import { storedTtlMs, ttlThatLastsMs } from "../clock/validity.ts";
-import { QuorumUnreachableError } from "../errors.ts";
+import { type LeaseLostError, QuorumUnreachableError } from "../errors.ts";
 import { checkTtl } from "../options/settings.ts";
+import type { HeldLock } from "../quorum/lock.ts";
 import { verify } from "../quorum/reads.ts";
 import { reportsOf } from "../quorum/reports.ts";
 import type { Round } from "../quorum/round.ts";
+import type { FleetContext } from "../quorum/shared.ts";
 import { outside } from "../support/callbacks.ts";
 import { quoted } from "../support/text.ts";
 import { PATIENCE_MS, retryMs } from "../waiting/patience.ts";
-import type { LeaseControl } from "./lease-control.ts";
-import { noteWaiters } from "./lease-events.ts";
+import { noteWaiters, type ObservedLease } from "./lease-events.ts";
+import type { DetectedLoss, LeaseRequest } from "./terms.ts";
 
 /** The part of the ttl after which a lease is extended. */
 export const BEAT_FRACTION: number = 1 / 3;
@@ -24,6 +26,28 @@ const REFRESH_INTERVAL_MS_MIN = 1_000;
 /** A call gives up after so many rounds in which every server has answered, or has been read anew since. */
 const REFUSALS_MAX = 3;
 
+/** What a renewal needs of its `LeaseControl`. */
+interface RenewedLease extends ObservedLease {
+  readonly lock: HeldLock;
+  readonly terms: {
+    readonly call: LeaseRequest & { readonly askedTtlMs: number };
+    readonly home: FleetContext;
+  };
+  readonly endsAt: Instant;
+  readonly grantedUntil: Instant;
+  readonly isOpen: boolean;
+  readonly isInDoubt: boolean;
+  extensions: number;
+  remainingMs(): number;
+  isOpenAt(now: Instant): boolean;
+  loss(): LeaseLostError | undefined;
+  lose(cause: DetectedLoss): void;
+  throwIfEnded(): void;
+  prolongShort(ttlMs: number): void;
+  share(): void;
+  warnIfDropped(): void;
+}
+
 export class Renewal {
   /** Of automatic extensions; `extend` can only raise it. */
   ttlMs: number;
@@ -33,7 +57,7 @@ export class Renewal {
   failed: Round | undefined;
   /** How many calls of the holder are under way. */
   calls = 0;
-  readonly #control: LeaseControl;
+  readonly #control: RenewedLease;
   #timer: Timer | undefined;
   #isBeating = false;
   /** A server may lack the lock, or its fence. */
@@ -45,7 +69,7 @@ export class Renewal {
   #isNews = false;
   readonly #waits = new Set<Latch>();
 
-  constructor(control: LeaseControl) {
+  constructor(control: RenewedLease) {
     this.#control = control;
     this.ttlMs = control.terms.call.askedTtlMs;
     control.lock.beforeWin = () => control.isOpenAt(control.clock.now());

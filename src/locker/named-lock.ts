@@ -2,11 +2,12 @@
  * A locker's calls, bound to one key.
  * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged.
  */
+import { controlOf } from "../lease/lease-control.ts";
 import type { TryUsingOptions, UsingOptions } from "../options/call-options.ts";
 import type { Attempt } from "../waiting/failures.ts";
 import { checkCalls, surplusOf, warnOfArgument } from "../call-forms.ts";
 import { ConfigError } from "../errors.ts";
-import { controlOf, type Lease } from "../lease/lease.ts";
+import type { Lease } from "../lease/lease.ts";
 import type { Inspection } from "../recipes/inspection.ts";
 import type { AcquireOptions } from "../options/options.ts";
 import { shown, shownName } from "../support/text.ts";

@@ -1,5 +1,6 @@
 /** The lock of `holdfast run`, which the servers keep after the process has ended. */
-import { controlOf, type Lease } from "../lease/lease.ts";
+import { controlOf } from "../lease/lease-control.ts";
+import type { Lease } from "../lease/lease.ts";
 import { type Locker, partsIn } from "../locker/locker.ts";
 import { claimPeriod, periodMsOf } from "../recipes/periods/once-per.ts";
 import type { Period } from "../options/options.ts";

@@ -7,9 +7,9 @@ import type { SystemClock } from "../clock/system-clock.ts";
 import { unrefed } from "../clock/unref.ts";
 import { LockerClosedError, QueueFullError } from "../errors.ts";
 import { HeldLeases } from "../lease/held-leases.ts";
-import { CONTROL, LeaseControl } from "../lease/lease-control.ts";
+import { CONTROL, controlOf, LeaseControl } from "../lease/lease-control.ts";
 import { noteWaiters } from "../lease/lease-events.ts";
-import { controlOf, type Lease } from "../lease/lease.ts";
+import type { Lease } from "../lease/lease.ts";
 import type { LeaseToken } from "../lease/terms.ts";
 import { type AcquireCall, isSingleTry } from "../locker/call.ts";
 import type { Fleet, Fleets } from "../quorum/fleet.ts";
@@ -22,7 +22,7 @@ import type { ThreadLink } from "../recipes/thread/thread-link.ts";
 import type { Place } from "../table/calls.ts";
 import { adopt } from "./adoption.ts";
 import type { AcquireFailure } from "./failures.ts";
-import { type Line, Lines } from "./lines.ts";
+import { type Line, type LineEntry, Lines } from "./lines.ts";
 import { Notices } from "./notices.ts";
 import { deadlineOf } from "./patience.ts";
 import { recheckMs, Search } from "./search.ts";
@@ -35,7 +35,7 @@ export interface AcquirerContext extends FleetContext {
 }
 
 /** What the calls and leases of one shard share. */
-export interface Home extends AcquirerContext {
+interface Home extends AcquirerContext {
   readonly fleets: Fleets;
   readonly lines: Lines;
   readonly notices: Notices | undefined;
@@ -61,8 +61,8 @@ export class Acquisition {
   readonly serial: number;
   /** Its place in the locker, and whether it may ask the servers. */
   line: Line | undefined;
-  previous: Acquisition | undefined;
-  next: Acquisition | undefined;
+  previous: LineEntry | undefined;
+  next: LineEntry | undefined;
   hasTurn = true;
   /** How often it has gone to the line of another of its keys. */
   moves = 0;

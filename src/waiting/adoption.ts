@@ -3,18 +3,23 @@ import { hasAborted, within } from "../clock/latch.ts";
 import { LeaseLostError, LockerClosedError, QuorumUnreachableError } from "../errors.ts";
 import { IN_USE, type LeaseToken } from "../lease/terms.ts";
 import type { AcquireCall } from "../locker/call.ts";
-import type { Fleet } from "../quorum/fleet.ts";
+import type { Fleet, Fleets } from "../quorum/fleet.ts";
 import { attempt, HeldLock, type Wish } from "../quorum/lock.ts";
 import { fenceOf } from "../quorum/reads.ts";
 import { reportsOf, reportsOfStates } from "../quorum/reports.ts";
 import type { Round } from "../quorum/round.ts";
+import type { FleetContext } from "../quorum/shared.ts";
 import { FIRST_KEEPER, type Kind } from "../table/calls.ts";
 import { meetOldLocks } from "../upgrade/bridge.ts";
 import { proposalIn } from "../upgrade/stored.ts";
-import type { Home } from "./acquirer.ts";
 import { despitePauses, PATIENCE_MS } from "./patience.ts";
 
 const TRIES = 3;
+
+/** What an adoption needs of its shard. */
+interface Home extends FleetContext {
+  readonly fleets: Fleets;
+}
 
 /** Rejects like `Locker.adopt`, and then leaves the lock to its token. */
 export async function adopt(call: AcquireCall, token: LeaseToken, home: Home): Promise<HeldLock> {

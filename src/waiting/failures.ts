@@ -8,14 +8,16 @@ import {
   QueueFullError,
   QuorumUnreachableError,
 } from "../errors.ts";
-import { controlOf, type Lease } from "../lease/lease.ts";
+import { controlOf } from "../lease/lease-control.ts";
+import type { Lease } from "../lease/lease.ts";
 import { isShared } from "../lease/lock-keys.ts";
 import { type AcquireCall, isSingleTry } from "../locker/call.ts";
+import type { Fleets } from "../quorum/fleet.ts";
 import { reportsOfStates } from "../quorum/reports.ts";
+import type { FleetContext } from "../quorum/shared.ts";
 import { quoted } from "../support/text.ts";
 import { ownerIn } from "../table/holder.ts";
-import type { Home } from "./acquirer.ts";
-import type { Denial } from "./search.ts";
+import type { Denial } from "./denial.ts";
 
 /** The outcome of one attempt. */
 export type Attempt =
@@ -54,7 +56,8 @@ export type AcquireFailure =
 /** How long an error waits for late votes, on top of two round trips. */
 const STRAGGLERS_MS = 5;
 
-interface FailuresContext extends Pick<Home, "fleets" | "clock" | "events" | "closing"> {
+interface FailuresContext extends Pick<FleetContext, "clock" | "events" | "closing"> {
+  readonly fleets: Fleets;
   /** The leases that the caller's async context works under. */
   readonly enclosingLeases: () => readonly Lease[];
 }

@@ -3,9 +3,10 @@
  * the servers. A line can delay a call, but never grants a lock.
  */
 import type { Clock, Instant } from "../clock/clock.ts";
+import type { ObservedLease } from "../lease/lease-events.ts";
 import { isShared } from "../lease/lock-keys.ts";
-import type { Acquisition } from "./acquirer.ts";
-import type { Denial } from "./search.ts";
+import type { AcquireCall } from "../locker/call.ts";
+import type { Denial } from "./denial.ts";
 
 /** After so many handovers within the locker, or after so long, other clients get a turn. */
 const HAND_OVERS_MAX = 32;
@@ -19,24 +20,42 @@ const KEPT_MS = 250;
  */
 const COPY_AFTER = 32;
 
+/** What lines need of an `Acquisition`: a call that waits for a key, or holds it. */
+export interface LineEntry {
+  readonly call: AcquireCall;
+  readonly home: { readonly notices: object | undefined };
+  readonly serial: number;
+  /** Set from its first refusal. */
+  readonly search: object | undefined;
+  /** Set once it has its lease. */
+  readonly control: ObservedLease | undefined;
+  line: Line | undefined;
+  previous: LineEntry | undefined;
+  next: LineEntry | undefined;
+  hasTurn: boolean;
+  moves: number;
+  isNotified: boolean;
+  wake(): void;
+}
+
 export class Line {
   readonly key: string;
   /** The calls, by their arrival. */
-  first: Acquisition | undefined;
-  last: Acquisition | undefined;
+  first: LineEntry | undefined;
+  last: LineEntry | undefined;
   length = 0;
   /** The locker's own holders. */
-  writer: Acquisition | undefined;
-  readers: Set<Acquisition> | undefined;
+  writer: LineEntry | undefined;
+  readers: Set<LineEntry> | undefined;
   /** What the servers have last told one of its calls. */
   denial: Denial | undefined;
   /** How many attempts of its calls have failed since one had the key. */
   failures = 0;
   /** No call asks before this, since another client has been told to take the key, or since it is kept for a call for several keys. */
   openAt: Instant = -Infinity;
-  keptFor: Acquisition | undefined;
+  keptFor: LineEntry | undefined;
   /** The later calls for several keys, which wait for it in other lines. */
-  deferred: Acquisition[] | undefined;
+  deferred: LineEntry[] | undefined;
   #handOvers = 0;
   #handedSince: Instant = 0;
 
@@ -44,7 +63,7 @@ export class Line {
     this.key = key;
   }
 
-  get holders(): Acquisition[] {
+  get holders(): LineEntry[] {
     return this.writer === undefined ? [...(this.readers ?? [])] : [this.writer];
   }
 
@@ -57,7 +76,7 @@ export class Line {
     return false;
   }
 
-  isHeldAgainst({ call }: Acquisition): boolean {
+  isHeldAgainst({ call }: LineEntry): boolean {
     return (
       this.writer !== undefined || ((this.readers?.size ?? 0) > 0 && !isShared(call.sharedKeys, this.key))
     );
@@ -82,7 +101,7 @@ export class Lines {
   }
 
   /** A new call stands in the line of its first key that is held or wanted. Returns true if there is none. */
-  arrive(acquisition: Acquisition): boolean {
+  arrive(acquisition: LineEntry): boolean {
     const { nodeKeys } = acquisition.call;
     for (const key of nodeKeys) if (this.#lines.has(key)) return (this.join(acquisition, key), false);
     const line = (acquisition.line = this.#lineOf(nodeKeys[0] ?? ""));
@@ -92,7 +111,7 @@ export class Lines {
   }
 
   /** When this call may ask. */
-  opensFor({ call, serial }: Acquisition): Instant {
+  opensFor({ call, serial }: LineEntry): Instant {
     let at = -Infinity;
     for (const key of call.nodeKeys) {
       const line = this.#lines.get(key);
@@ -102,19 +121,19 @@ export class Lines {
   }
 
   /** A key that the locker's own holders keep from this call. */
-  heldKeyOf(acquisition: Acquisition): string | undefined {
+  heldKeyOf(acquisition: LineEntry): string | undefined {
     for (const key of acquisition.call.nodeKeys)
       if (this.#lines.get(key)?.isHeldAgainst(acquisition)) return key;
     return undefined;
   }
 
   /** The locker's own holders of the call's keys. */
-  holdersOf({ call }: Acquisition): Acquisition[] {
+  holdersOf({ call }: LineEntry): LineEntry[] {
     return call.nodeKeys.flatMap((key) => this.#lines.get(key)?.holders ?? []);
   }
 
   /** Takes the call out of any other line. */
-  join(acquisition: Acquisition, key: string): void {
+  join(acquisition: LineEntry, key: string): void {
     if (acquisition.line?.key === key) return;
     if (acquisition.line !== undefined && ++acquisition.moves > 1) this.#keepFor(acquisition);
     this.#stepOut(acquisition);
@@ -133,12 +152,12 @@ export class Lines {
   }
 
   /** The call has its lock, or has failed. */
-  end(acquisition: Acquisition): void {
+  end(acquisition: LineEntry): void {
     if (acquisition.call.nodeKeys.length > 1) this.#endKeeping(acquisition);
     this.#stepOut(acquisition);
   }
 
-  #endKeeping(acquisition: Acquisition): void {
+  #endKeeping(acquisition: LineEntry): void {
     for (const line of this.#linesOf(acquisition)) {
       if (line.keptFor !== acquisition) continue;
       [line.keptFor, line.openAt] = [undefined, -Infinity];
@@ -149,7 +168,7 @@ export class Lines {
   }
 
   /** Later calls leave all its keys to a call for a while: when its turn comes, and when it keeps finding another of them taken. */
-  #keepFor(acquisition: Acquisition): void {
+  #keepFor(acquisition: LineEntry): void {
     const now = this.#clock.coarseNow();
     for (const line of acquisition.call.nodeKeys.map((key) => this.#lineOf(key))) {
       const keeper = line.openAt > now ? line.keptFor : undefined;
@@ -164,7 +183,7 @@ export class Lines {
     }
   }
 
-  #stepOut(acquisition: Acquisition): void {
+  #stepOut(acquisition: LineEntry): void {
     const { line, previous, next } = acquisition;
     if (line === undefined) return;
     if (previous === undefined) line.first = next;
@@ -181,7 +200,7 @@ export class Lines {
   }
 
   /** The call has its lock. */
-  hold(acquisition: Acquisition): void {
+  hold(acquisition: LineEntry): void {
     const { nodeKeys, sharedKeys } = acquisition.call;
     for (const key of nodeKeys) {
       const line = this.#lineOf(key);
@@ -194,7 +213,7 @@ export class Lines {
   }
 
   /** After a downgrade. */
-  share(acquisition: Acquisition): void {
+  share(acquisition: LineEntry): void {
     for (const line of this.#linesOf(acquisition).filter(({ writer }) => writer === acquisition)) {
       line.writer = undefined;
       (line.readers ??= new Set()).add(acquisition);
@@ -203,7 +222,7 @@ export class Lines {
   }
 
   /** The lease has ended. */
-  leave(acquisition: Acquisition): void {
+  leave(acquisition: LineEntry): void {
     for (const key of acquisition.call.nodeKeys) {
       const line = this.#lines.get(key);
       if (line?.writer === acquisition) line.writer = undefined;
@@ -219,7 +238,7 @@ export class Lines {
   }
 
   /** When the locker's next call gets the key that this lease gives up. `at once` is a handover, of which no other client hears. */
-  successorOf({ call: { nodeKeys } }: Acquisition): "none" | "at once" | "after others" {
+  successorOf({ call: { nodeKeys } }: LineEntry): "none" | "at once" | "after others" {
     const line = this.#lines.get(nodeKeys[0] ?? "");
     if (nodeKeys.length > 1 || line?.first === undefined || (line.readers?.size ?? 0) > 1) return "none";
     return line.handsOver(this.#clock.coarseNow()) ? "at once" : "after others";
@@ -245,14 +264,14 @@ export class Lines {
   }
 
   /** How many calls wait for a key of this lease. */
-  waitingFor(acquisition: Acquisition): number {
+  waitingFor(acquisition: LineEntry): number {
     return this.#linesOf(acquisition).reduce(
       (count, line) => count + line.length - Number(acquisition.line === line),
       0,
     );
   }
 
-  #linesOf({ call }: Acquisition): Line[] {
+  #linesOf({ call }: LineEntry): Line[] {
     return call.nodeKeys.flatMap((key) => this.#lines.get(key) ?? []);
   }
 
@@ -272,7 +291,7 @@ export class Lines {
 }
 
 /** The first call may. So may the readers behind a first reader, and a call behind one that polls by another retry strategy. */
-function mayAsk({ previous, call, home }: Acquisition, key: string): boolean {
+function mayAsk({ previous, call, home }: LineEntry, key: string): boolean {
   if (previous?.hasTurn !== true) return previous === undefined;
   const { retry, sharedKeys } = previous.call;
   if (retry !== undefined && retry !== call.retry && home.notices === undefined) return true;

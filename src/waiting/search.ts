@@ -2,35 +2,19 @@
 import type { Instant } from "../clock/clock.ts";
 import { hasAborted } from "../clock/latch.ts";
 import { pausedMs } from "../clock/running-time.ts";
-import { type NodeReport, OptionRangeError } from "../errors.ts";
+import { OptionRangeError } from "../errors.ts";
 import { isSingleTry } from "../locker/call.ts";
+import type { Fleet } from "../quorum/fleet.ts";
 import { reportsOf, reportsOfStates } from "../quorum/reports.ts";
 import type { Round } from "../quorum/round.ts";
+import type { FleetContext } from "../quorum/shared.ts";
 import { syncResult } from "../support/callbacks.ts";
 import type { Place } from "../table/calls.ts";
 import { READERS } from "../table/names.ts";
-import type { Acquisition } from "./acquirer.ts";
+import type { Denial, Why } from "./denial.ts";
+import type { LineEntry, Lines } from "./lines.ts";
+import type { Notices } from "./notices.ts";
 import { contactMsOf, deadlineOf, patienceEnd, patienceMsOf, retryMs } from "./patience.ts";
-
-/**
- * - `held`: the call has seen a holder.
- * - `split`: other clients have votes, and none of them is known to hold the key.
- * - `misfit`: a quorum has granted, but the votes don't count together.
- * - `slow`: the grant came with too little validity.
- * - `unreachable`: too few servers have voted.
- */
-type Why = "held" | "split" | "misfit" | "slow" | "unreachable";
-
-export interface Denial {
-  readonly why: Why;
-  readonly round: Round;
-  /** Waiting cannot help: too many servers need an operator. */
-  readonly isLasting: boolean;
-  /** The keys that others have. Each server names only the first. */
-  readonly heldNodeKeys: readonly string[];
-  /** By server, late votes included. */
-  reports(): NodeReport[];
-}
 
 /** A value that stays on a minority for this long and four round trips is a holder's, whose other servers are down. A rival gives its votes back. */
 const HOLDER_MS = 250;
@@ -57,13 +41,20 @@ const OUTDATED: ReadonlySet<string | undefined> = new Set([
   "late",
 ]);
 
+/** What a search needs of its `Acquisition`. */
+interface Searcher extends LineEntry {
+  readonly home: FleetContext & { readonly lines: Lines; readonly notices: Notices | undefined };
+  readonly fleet: Fleet;
+  sleep(ms: number, isWakeable: boolean, change?: AbortSignal): Promise<void>;
+}
+
 export class Search {
   attempts = 0;
   /** The last one, or the last that showed a holder if the others decide nothing. */
   denial: Denial | undefined;
   /** The key in whose line on the servers it may stand. */
   joined: string | undefined;
-  readonly #acquisition: Acquisition;
+  readonly #acquisition: Searcher;
   /** How many attempts in a row have failed for the same reason. */
   #failures = 0;
   #why: Why | undefined;
@@ -78,7 +69,7 @@ export class Search {
   #outSince: Instant = Infinity;
   #patientSince: Instant;
 
-  constructor(acquisition: Acquisition) {
+  constructor(acquisition: Searcher) {
     this.#acquisition = acquisition;
     this.#patientSince = acquisition.call.began;
   }

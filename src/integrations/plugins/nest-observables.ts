@@ -21,7 +21,8 @@ import {
 import { catchError, debounceTime, map, startWith, switchMap, take, takeUntil, tap } from "rxjs/operators";
 
 import { ConfigError, LeaseLostError } from "../../errors.ts";
-import { controlOf, Lease } from "../../lease/lease.ts";
+import { controlOf } from "../../lease/lease-control.ts";
+import { Lease } from "../../lease/lease.ts";
 import { OwnAbort, SavedContext } from "../../support/callbacks.ts";
 import { warnOnce } from "../../support/warn-once.ts";
 

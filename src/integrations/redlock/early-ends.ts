@@ -1,8 +1,9 @@
 /** The servers keep a lock for at least 500 ms, and never shorten it. Where redlock would end it sooner, this process releases it. */
+import { controlOf } from "../../lease/lease-control.ts";
 import { outside } from "../../support/callbacks.ts";
 import type { Timer } from "../../clock/clock.ts";
 import { fakeableTimer } from "../../clock/machine-clocks.ts";
-import { controlOf, type Lease } from "../../lease/lease.ts";
+import type { Lease } from "../../lease/lease.ts";
 
 const timers = new WeakMap<Lease, Timer>();
 /** Those whose value the program has read. Another process may have rebuilt and extended such a lock, so no timer releases it. */

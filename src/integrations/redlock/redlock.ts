@@ -10,7 +10,8 @@ import {
   OptionRangeError,
   QuorumUnreachableError,
 } from "../../errors.ts";
-import { controlOf, type Lease } from "../../lease/lease.ts";
+import { controlOf } from "../../lease/lease-control.ts";
+import type { Lease } from "../../lease/lease.ts";
 import { IN_USE } from "../../lease/terms.ts";
 import type { Locker } from "../../locker/locker.ts";
 import { isObject } from "../../options/checks.ts";

@@ -1,5 +1,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /** A real locker over a private in-memory node, with fault injection for users' tests. */
+import { controlOf } from "../../lease/lease-control.ts";
 import type { TryUsingOptions, UsingOptions } from "../../options/call-options.ts";
 import type { Attempt } from "../../waiting/failures.ts";
 import { checkCalls, warnOfSurplus } from "../../call-forms.ts";
@@ -11,7 +12,7 @@ import {
   type NodeReport,
   QuorumUnreachableError,
 } from "../../errors.ts";
-import { controlOf, type Lease } from "../../lease/lease.ts";
+import type { Lease } from "../../lease/lease.ts";
 import { type Environment, machine } from "../../locker/environment.ts";
 import { LOCKER_FORMS } from "../../locker/forms.ts";
 import { Locker } from "../../locker/locker.ts";

@@ -1,8 +1,9 @@
 /** Leader election: the leader holds a lock, and its term is the lock's fence, so terms are unique and increasing. */
+import { controlOf } from "../../lease/lease-control.ts";
 import type { KeyedCalls } from "../../locker/named-lock.ts";
 import { OwnAbort } from "../../support/callbacks.ts";
 import { type Ends, hasAborted, sleep } from "../../clock/latch.ts";
-import { controlOf, type Lease } from "../../lease/lease.ts";
+import type { Lease } from "../../lease/lease.ts";
 import { checkFunction, checkOwner, namedOptions } from "../../options/checks.ts";
 import type { LeadOptions } from "../../options/options.ts";
 import { workIn } from "../../locker/deferred-work.ts";

@@ -1,8 +1,8 @@
 /** `oncePer`: the first caller of a period keeps the lock until that period ends, however short its job, so later callers find it taken. */
 import { maxBlockMsOf } from "../../locker/call.ts";
 import { OptionRangeError } from "../../errors.ts";
-import { type LeaseControl, withCallersStack } from "../../lease/lease-control.ts";
-import { controlOf, Lease, ownLease } from "../../lease/lease.ts";
+import { controlOf, type LeaseControl, withCallersStack } from "../../lease/lease-control.ts";
+import { Lease, ownLease } from "../../lease/lease.ts";
 import type { UsingOptions } from "../../options/call-options.ts";
 import { AT_LEAST_1, namedOptions, number } from "../../options/checks.ts";
 import type { Period } from "../../options/options.ts";

@@ -1,4 +1,5 @@
 /** A semaphore has one slot per permit, and each slot is an ordinary lock, so the nodes need no extra rule. */
+import { controlOf } from "../../lease/lease-control.ts";
 import {
   type AcquireCall,
   type CallKind,
@@ -12,7 +13,7 @@ import { type AcquireFailure, type Attempt, isByRivals, isFinal } from "../../wa
 import { assert } from "../../support/assert.ts";
 import { checkCalls } from "../../call-forms.ts";
 import { type NodeReport, OptionRangeError } from "../../errors.ts";
-import { controlOf, Lease } from "../../lease/lease.ts";
+import { Lease } from "../../lease/lease.ts";
 import type { Inspection } from "../inspection.ts";
 import { isSnapshot, readAll } from "../../quorum/reads.ts";
 import { slotKey } from "../../table/names.ts";

@@ -1,4 +1,5 @@
-import { controlOf, type Lease } from "../../lease/lease.ts";
+import { controlOf } from "../../lease/lease-control.ts";
+import type { Lease } from "../../lease/lease.ts";
 import { slotIn } from "../../table/names.ts";
 
 /** With a fifth of the slots free, a sample of this size has none once in a thousand times. */

@@ -2,6 +2,7 @@
  * Local calls waiting for a permit. While any call waits, the process queues with an ordinary acquire (a bid) for a sample of the
  * slots, and for each that it releases. Each attempt of a bid locks on the terms of the oldest call that no other attempt is under way for.
  */
+import { controlOf } from "../../lease/lease-control.ts";
 import { type AcquireCall, type Agent, LOCK_TERMS, type LockTerms } from "../../locker/call.ts";
 import type { AcquireFailure } from "../../waiting/failures.ts";
 import { outside, SavedContext } from "../../support/callbacks.ts";
@@ -9,7 +10,7 @@ import type { Instant } from "../../clock/clock.ts";
 import { type Latch, latchUntil, sleep } from "../../clock/latch.ts";
 import { OpenCalls } from "../../clock/open-calls.ts";
 import { LockerClosedError, QueueFullError } from "../../errors.ts";
-import { controlOf, Lease } from "../../lease/lease.ts";
+import { Lease } from "../../lease/lease.ts";
 import type { LockerParts } from "../../locker/environment.ts";
 import type { Slots } from "./slots.ts";
 

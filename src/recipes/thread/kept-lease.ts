@@ -3,8 +3,8 @@
  * Trusted: the kernel relies on this file to report the lease's own validity and loss.
  */
 import type { Instant } from "../../clock/clock.ts";
-import type { LeaseControl } from "../../lease/lease-control.ts";
-import { controlOf, type Lease } from "../../lease/lease.ts";
+import { controlOf, type LeaseControl } from "../../lease/lease-control.ts";
+import type { Lease } from "../../lease/lease.ts";
 import { PULSE_MS, type Request, type Standing } from "./messages.ts";
 
 export class KeptLease {

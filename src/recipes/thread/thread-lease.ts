@@ -3,29 +3,34 @@
  * to the times that the thread has last reported.
  * Trusted: the kernel relies on this file to read the thread's reports before each check.
  */
-import type { Acquisition } from "../../waiting/acquirer.ts";
 import { type Instant, nextMicrotask } from "../../clock/clock.ts";
 import { QuorumUnreachableError } from "../../errors.ts";
-import { LeaseControl } from "../../lease/lease-control.ts";
+import { type Holding, LeaseControl } from "../../lease/lease-control.ts";
 import { noteWaiters } from "../../lease/lease-events.ts";
 import type { Explanation } from "../../lease/loss-texts.ts";
 import type { DetectedLoss, LeaseToken, Work } from "../../lease/terms.ts";
 import type { HeldLock, ReleaseReport } from "../../quorum/lock.ts";
 import { checkTtl } from "../../options/settings.ts";
 import { quoted } from "../../support/text.ts";
-import type { Request, Standing } from "./messages.ts";
-import type { ThreadLink } from "./thread-link.ts";
+import type { Reply, Request, Standing } from "./messages.ts";
+
+/** What a lease needs of its `ThreadLink`. */
+interface LeaseLink {
+  ask(lease: number, request: Request): Promise<Omit<Reply, "id">>;
+  receive(): void;
+  remove(lease: number): void;
+}
 
 export class ThreadLease extends LeaseControl {
-  readonly #link: ThreadLink;
-  readonly #acquisition: Acquisition;
+  readonly #link: LeaseLink;
+  readonly #holding: Holding;
   readonly #id: number;
   #standing: Partial<Standing> = {};
 
-  constructor(lock: HeldLock, acquisition: Acquisition, link: ThreadLink, id: number) {
-    super(lock, acquisition);
+  constructor(lock: HeldLock, holding: Holding, link: LeaseLink, id: number) {
+    super(lock, holding);
     this.#link = link;
-    this.#acquisition = acquisition;
+    this.#holding = holding;
     this.#id = id;
   }
 
@@ -107,13 +112,13 @@ export class ThreadLease extends LeaseControl {
   }
 
   protected override releaseLock(work: Work): Promise<ReleaseReport> {
-    const { doneUntil, home } = this.#acquisition;
+    const { doneUntil, home } = this.#holding;
     const doneForMs = doneUntil === undefined ? undefined : doneUntil - this.clock.now();
     const asked = this.#link.ask(this.#id, { op: "release", work, doneForMs });
     this.#link.remove(this.#id);
     return home.open.during(
       asked.then(({ value }) => {
-        home.lines.leave(this.#acquisition);
+        home.lines.leave(this.#holding);
         return (
           (value as ReleaseReport | undefined) ?? {
             outcome: "uncertain",

@@ -2,14 +2,13 @@
  * A locker's side of the thread that renews its leases with `maxBlockMs`. It starts at the first such call.
  * Trusted: the kernel relies on this file to give each report to its own lease.
  */
-import type { Acquisition } from "../../waiting/acquirer.ts";
 import { type Clock, nextMicrotask } from "../../clock/clock.ts";
 import { hasAborted, sleep, within } from "../../clock/latch.ts";
 import { QuorumUnreachableError } from "../../errors.ts";
 import type { Events } from "../../events.ts";
 import { contactMsOf } from "../../waiting/patience.ts";
 import type { HeldLock } from "../../quorum/lock.ts";
-import { tokenOf } from "../../lease/lease-control.ts";
+import { type Holding, tokenOf } from "../../lease/lease-control.ts";
 import { outside } from "../../support/callbacks.ts";
 import { quoted } from "../../support/text.ts";
 import {
@@ -62,10 +61,10 @@ export class ThreadLink {
   /** Resolves to a lease once the thread has extended the lock. `otherwise`: what the thread does with a lock that it has got too late. */
   async keep(
     lock: HeldLock,
-    acquisition: Acquisition,
+    holding: Holding,
     otherwise: "release" | "detach",
   ): Promise<ThreadLease | { readonly error: unknown }> {
-    const { call, home } = acquisition;
+    const { call, home } = holding;
     const ends = [call.signal, home.closing];
     try {
       // The thread may have ended while the call waited.
@@ -74,7 +73,7 @@ export class ThreadLink {
       return { error };
     }
     const id = ++this.#lastId;
-    const keep = { type: "keep", id, ...termsOf(lock, acquisition), isHeard: this.#events.isHeard } as const;
+    const keep = { type: "keep", id, ...termsOf(lock, holding), isHeard: this.#events.isHeard } as const;
     this.#offered.set(id, {});
     this.#sendPulse();
     const reply = await within(
@@ -87,7 +86,7 @@ export class ThreadLink {
     this.#offered.delete(id);
     const { nodes, why } = standing === undefined ? NO_REPLY : (reply ?? NO_REPLY);
     if (standing !== undefined && nodes === undefined && !hasAborted(ends)) {
-      const lease = new ThreadLease(lock, acquisition, this, id);
+      const lease = new ThreadLease(lock, holding, this, id);
       this.#leases.set(id, lease);
       lease.note(standing);
       this.#sendPulse();
@@ -207,7 +206,7 @@ export class ThreadLink {
   }
 }
 
-function termsOf(lock: HeldLock, { call, home }: Acquisition): Omit<Keep, "type" | "id" | "isHeard"> {
+function termsOf(lock: HeldLock, { call, home }: Holding): Omit<Keep, "type" | "id" | "isHeard"> {
   const { asked, askedTtlMs, nodeKeys, maxBlockMs, maxHoldMs, holdAtLeastMs, lockDelayMs } = call;
   const minValidityMs = Math.max(0, call.minValidityMs - call.reserveMs);
   return {

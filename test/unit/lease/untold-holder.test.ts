@@ -1,7 +1,7 @@
 /** What happens to the plain locks of holdfast/redlock, on simulated servers. */
 import { expect, test } from "vitest";
 
-import { controlOf } from "../../../src/lease/lease.ts";
+import { controlOf } from "../../../src/lease/lease-control.ts";
 import { Site } from "../../scripted/support/site.ts";
 
 test.each([

@@ -2,8 +2,8 @@
 import { expect, test } from "vitest";
 
 import type { Permit } from "../../../../src/index.ts";
-import { controlOf } from "../../../../src/lease/lease.ts";
 import { type Client, Simulation } from "../../../../lab/sim/index.ts";
+import { controlOf } from "../../../../src/lease/lease-control.ts";
 import { extent } from "../../../harness/extent.ts";
 import { client, ROUND_TRIP_MS, timed, TTL_MS, world } from "../../../scripted/support/sim-world.ts";
 import { Traffic } from "../../../scripted/support/traffic.ts";
