@@ -794,3 +794,29 @@ test.each([true, false])(
     expect([site.voter.table.hasSeenUse, read]).toEqual([isUse, ["slot 2"]]);
   },
 );
+
+test.each([
+  [{}, true],
+  [{ master_replid: SECOND }, false],
+  [{ role: "slave" }, false],
+  [{ maxmemory: "1", used_memory: "2" }, false],
+  [{ redis_mode: "cluster" }, false],
+  [{ run_id: undefined }, true],
+])("one INFO with %j shows that a lone server is unchanged: %s", async (fields, is) => {
+  const site = await Site.up();
+  Object.assign(site.info, fields);
+  expect(await site.voter.isUnchanged()).toBe(is);
+  site.instead.set("INFO", ENDED);
+  expect(await site.voter.isUnchanged()).toBe(false);
+});
+
+test("a voter is doubted while its connection is", async () => {
+  const site = await Site.up();
+  expect(site.voter.isDoubted).toBe(false);
+  site.link.phase = "doubted";
+  expect(site.voter.isDoubted).toBe(true);
+});
+
+test("a server outside a cluster has one table", () => {
+  expect(new Site().voter.tableOf(undefined)).toBe(TABLE);
+});

@@ -274,3 +274,10 @@ describe("M2: a successor", () => {
     expect(see(10_000, named({ a: at(0) }), -5_000).isYoung).toBe(false);
   });
 });
+
+test("the client's own wait begins again for another incarnation of the same date", () => {
+  const { see } = watching(QUORUM);
+  see(20_000);
+  see(20_000, headOf({ name: "two" }), -15_000);
+  expect(see(21_000, headOf({ name: "two" })).quarantine?.endsAt).toBe(25_007);
+});

@@ -26,6 +26,7 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
     [2, "A pace that falls has lost no time, over any baseline"],
   ],
   "Reckoning.#proved": [[2, "Nothing is proved before the first reply, at whatever time"]],
+  "Reckoning.forget": [[2, "Nothing is proved before the first reply, at whatever time"]],
   "Reckoning.observe": [
     [1, "It drops a floor that a later one would hide, or keeps one that is reached after its time"],
   ],
@@ -68,14 +69,14 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   "TableWatch.#seenAt": [[2, SET_FIRST]],
   "TableWatch.#beganBy": [[2, SET_FIRST]],
   "TableWatch.#servedMs": [[2, SET_FIRST]],
-  "TableWatch.#judge": [
-    [1, "Every horizon is longer than 10 ms"],
-
-    [2, EARLY],
+  "TableWatch.#judge": [[2, EARLY]],
+  "TableWatch.#hasWaited": [[1, "Every horizon is longer than 10 ms"]],
+  objectionToKind: [
+    [1, "A radix of 0 means 10"],
+    [1, UNDEFINED],
   ],
   lineageOf: [[1, "The whole line changes whenever its count does"]],
   readTable: [[1, "1,000 doesn't say that the script is there either"]],
-  objectionTo: [[1, "A radix of 0 means 10"]],
 
   // Mandates and clusters
   "ByAddress.#reachedUs": [[2, EARLY]],
