@@ -83,7 +83,7 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
   ],
 
   // Addresses (M5, M6)
-  briefMandateMs: ["a brief mandate lasts too long", "a holder extends on the old servers"],
+  briefMandateMs: ["a brief mandate never ends", "a holder extends on the old servers"],
   "ByAddress.lastsMs": ["a name that can move needs no brief mandate", "a holder extends on the old servers"],
   "ByAddress.succession": ["a new primary waits for no address", "a DNS cache leads the holder"],
   "ByAddress.#pastAfter": [

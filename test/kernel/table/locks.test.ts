@@ -470,3 +470,9 @@ test("a keeper is no pattern", () => {
   server.give({ keeper: "." });
   expect(server.rest).toEqual(["k"]);
 });
+
+test("T3: on a quorum, a new lock on several keys has only a bound on its fence", () => {
+  const server = new Server(QUORUM);
+  server.take({ keys: ["k", "l"] });
+  expect(server.entry()).toMatchObject({ bound: at(100) + 1, fence: 0 });
+});
