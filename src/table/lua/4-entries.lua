@@ -125,14 +125,13 @@ local function copied_by(entry)
   return restored_by and entry.first < restored_by and restored_by
 end
 
--- Removes an entry that its holder has not released (T4).
-local function remove(entry, least_mark)
+-- Removes an entry that its holder has not released (T4). A sweep leaves a writer's plain key to expire, since it may be another user's.
+local function remove(entry, least_mark, is_swept)
   raise(max(mark + 1, least_mark or max(entry.relied, entry.bound)))
-  local value, left = drop(entry.key, entry.field, entry.holder, entry.place), try('PTTL', entry.key)
-  -- A sweep's user may have no right to the key, which then expires by itself.
-  left = type(left) == 'number' and left or -2
+  local value = drop(entry.key, entry.field, entry.holder, entry.place)
+  local left = value ~= READERS and not is_swept and try('PTTL', entry.key)
   -- Another library may have set its own value again, for longer.
-  if value == READERS or (left >= 0 and left <= max(0, entry.ends - now) / 1000 + 2) then
+  if value == READERS or (left and left >= 0 and left <= max(0, entry.ends - now) / 1000 + 2) then
     delete_plain(entry.key, value)
   end
 end

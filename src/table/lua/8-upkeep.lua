@@ -103,7 +103,7 @@ function operations.sweep()
         and entry.relied < reckoned
         and (copied_by(entry) or 0) < now - kept
       then
-        remove(entry)
+        remove(entry, nil, true)
         count = count + 1
       end
     end
