@@ -6,12 +6,7 @@ import { describe, expect, test } from "vitest";
 import { clockShimUnavailable } from "../../lab/chaos/servers/node-clock.ts";
 import type { Cluster } from "../../lab/chaos/servers/cluster.ts";
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";
-import {
-  createLocker,
-  type HoldfastEvent,
-  type Locker,
-  type LockerOptions,
-} from "../../src/index.ts";
+import { createLocker, type HoldfastEvent, type Locker, type LockerOptions } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runProgram } from "../harness/program.ts";
 import { skipFor, withoutLinux } from "../harness/system.ts";
