@@ -15,7 +15,7 @@ export interface TimedCall {
   readonly isGranted: boolean;
   /** It got the lock from a call of its own client (W3), or joined a reader of that client. */
   readonly continuesTurn: boolean;
-  /** It got its lease at a release for which a node's open time had overruled all claims (Q10). */
+  /** It got its lease at a release for which a node's open time had overruled all claims. */
   readonly isInOpenTime?: boolean;
   /** Whether L8 covers it: it waits for one key, and not behind a call of its own client. */
   readonly isCovered: boolean;

@@ -1,4 +1,4 @@
-/** G10, C9: in a cluster with `waitReplicas`, calls for a primary that lacks its replica sleep, so they cost the others nothing. */
+/** In a cluster with `waitReplicas`, calls for a primary that lacks its replica sleep, so they cost the others nothing. */
 import slotOf from "cluster-key-slot";
 import { expect, test } from "vitest";
 

@@ -46,7 +46,7 @@ test("a process that lists only an unannounced primary never holds a lock beside
   bus.heal();
   const waiting = contend(Infinity);
   waiting.catch(() => {}); // If an expectation fails, closing the locker ends it.
-  // The first lease may outlive the failover (E5), so it is released once the winner votes.
+  // The first lease may outlive the failover, so it is released once the winner votes.
   const doesWinnerVote = async () =>
     (await started.inspect(KEY)).nodes.some(
       ({ node, state }) => node.endsWith(`:${winner.port}`) && state === "admitted",

@@ -125,7 +125,7 @@ describe("nodes that die or hang", () => {
 
   test("acquire, extend and release work while two of five nodes hang, and no lock remains after they resume", async () => {
     const cluster = await servers(5);
-    // The release waits this long for the hung nodes (K5).
+    // The release waits this long for the hung nodes.
     const locker = await pioneer(cluster.urls, { nodeTimeoutMs: 3_000 });
     for (const node of cluster.nodes.slice(0, 2)) node.pause();
     const lease = await locker.acquire(KEY);
@@ -216,7 +216,7 @@ describe("nodes that die or hang", () => {
     expect(error.message).toContain("ECONNREFUSED");
   });
 
-  test("after all nodes restart empty, acquire fails and names the quarantine (G3)", async () => {
+  test("after all nodes restart empty, acquire fails and names the quarantine", async () => {
     const cluster = await servers(3);
     const locker = await pioneer(cluster.urls);
     await locker.using(KEY, () => {});
@@ -229,7 +229,7 @@ describe("nodes that die or hang", () => {
     expect(error.message).toContain("in quarantine");
   });
 
-  test("after all nodes restart empty, no lock is granted until the quarantine ends (G3)", async () => {
+  test("after all nodes restart empty, no lock is granted until the quarantine ends", async () => {
     const cluster = await servers(3);
     const locker = await pioneer(cluster.urls, SHORT);
     const lease = await locker.acquire(KEY);
@@ -273,7 +273,7 @@ describe("nodes that lose their data", () => {
     },
   );
 
-  test("a lease survives rolling empty restarts because extensions restore it on each node (K4)", async () => {
+  test("a lease survives rolling empty restarts because extensions restore it on each node", async () => {
     const cluster = await servers(3);
     const locker = await pioneer(cluster.urls);
     const lease = await locker.acquire(KEY);
@@ -326,7 +326,7 @@ describe("nodes that lose their data", () => {
 });
 
 describe("servers that cannot or must not vote", () => {
-  test("an out-of-memory server refuses acquires, but extend and release still work (E1, R1)", async () => {
+  test("an out-of-memory server refuses acquires, but extend and release still work", async () => {
     const cluster = await servers(1);
     const node = nth(cluster, 0);
     const locker = await pioneer(cluster.urls);
@@ -341,7 +341,7 @@ describe("servers that cannot or must not vote", () => {
     await freeMemory(node);
   });
 
-  test("under trust, excludes a server with an eviction policy and says why, unless allowEviction is set (G2)", async () => {
+  test("under trust, excludes a server with an eviction policy and says why, unless allowEviction is set", async () => {
     const cluster = await servers(1);
     await evictionPolicy(nth(cluster, 0), "allkeys-lru", 100_000_000);
     const error = await failure(
@@ -351,7 +351,7 @@ describe("servers that cannot or must not vote", () => {
     expect(await (await pioneer(cluster.urls, { allowEviction: true })).tryAcquire(KEY)).toBeDefined();
   });
 
-  test("excludes a replica and says why (G2)", async () => {
+  test("excludes a replica and says why", async () => {
     const cluster = await servers(2);
     const [master, replica] = cluster.nodes;
     await replica?.cli("REPLICAOF", "127.0.0.1", master?.port ?? 0);
@@ -499,7 +499,7 @@ describe("lossy, slow and partitioned networks", () => {
     );
   });
 
-  test("an acquire that is delivered after a partition heals leaves no orphaned lock (R2)", async () => {
+  test("an acquire that is delivered after a partition heals leaves no orphaned lock", async () => {
     const cluster = await servers(3);
     const net = await proxies(cluster);
     const locker = await pioneer(

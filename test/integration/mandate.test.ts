@@ -14,7 +14,7 @@ import { failure } from "../harness/failure.ts";
 
 const cleanUp = afterEachTest();
 
-test("every client library follows a Sentinel failover and locks on the new primary (P2)", async () => {
+test("every client library follows a Sentinel failover and locks on the new primary", async () => {
   const set = await startReplicaSet(2, {}, true);
   cleanUp(() => set.stop());
   const [, replica] = set.nodes;
@@ -47,7 +47,7 @@ test("every client library follows a Sentinel failover and locks on the new prim
   expect(fences).toEqual([...new Set(fences)].toSorted((a, b) => a - b));
 });
 
-test("errors and nodes() report a missing replica, and locking resumes when it returns (G10)", async () => {
+test("errors and nodes() report a missing replica, and locking resumes when it returns", async () => {
   const set = await startReplicaSet(2, {}, false);
   cleanUp(() => set.stop());
   const [primary, replica] = set.nodes;

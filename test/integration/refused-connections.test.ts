@@ -1,4 +1,4 @@
-/** Locks go on over an open connection while its server refuses new ones (P6), with every client library, with TLS and without. */
+/** Locks go on over an open connection while its server refuses new ones, with every client library, with TLS and without. */
 import { getEventListeners } from "node:events";
 
 import { GlideClient } from "@valkey/valkey-glide";

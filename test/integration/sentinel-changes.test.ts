@@ -1,4 +1,4 @@
-/** Operations on real Sentinels cost no call (P2). */
+/** Operations on real Sentinels cost no call. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 

@@ -1,4 +1,4 @@
-/** G10: a master with two replicas, where a lock waits for one of them. One is promoted; the other follows the old master for a while. */
+/** A master with two replicas, where a lock waits for one of them. One is promoted; the other follows the old master for a while. */
 import { expect, test } from "vitest";
 
 import { waitFor } from "../../lab/chaos/machine/wait-for.ts";

@@ -106,7 +106,7 @@ test.each(PHASES_MS)("steps of 0.5 s from %i ms on cost no lease if all servers 
   expect([await simulation.run(holding), blames]).toEqual(["held", []]);
 });
 
-/** A holder whose servers need mandates (P1). */
+/** A holder whose servers need mandates. */
 async function holdUnderMandates(stepMs: number, phaseMs: number) {
   const { simulation, work, hold, blames } = await start();
   for (const server of simulation.servers) server.hasBacklog = true;

@@ -31,7 +31,7 @@ function startCluster() {
   return { site, simulation, cluster };
 }
 
-test("D1: the winner of an election grants no lock while no other primary has heard of its win", async () => {
+test("the winner of an election grants no lock while no other primary has heard of its win", async () => {
   const { site, simulation, cluster } = startCluster();
   const [n1, n2, n3, n4] = site.servers;
   const lease = await site.take(await site.open("alice"));
@@ -51,7 +51,7 @@ test("D1: the winner of an election grants no lock while no other primary has he
   expect(meanwhile).toEqual({ primaries: 2, isHeld: true });
 });
 
-test("E4: a lease outlives the failover of its slot, beside a rival", async () => {
+test("a lease outlives the failover of its slot, beside a rival", async () => {
   const { site, cluster } = startCluster();
   const alice = await site.open("alice", { ttlMs: 10_000, quarantineTtlMs: 10_000 });
   const lease = await site.take(alice, { autoExtend: true });
@@ -78,7 +78,7 @@ test("T1: a new process waits for a failover if the primary refuses its login, a
   expect(simulation.server("n4").get(KEY)).toBe(lease.holder);
 });
 
-test("L10: a slot's first call waits out a young outage of its primary, and only a dial in an old one", async () => {
+test("a slot's first call waits out a young outage of its primary, and only a dial in an old one", async () => {
   const firstCall = async (afterMs: number, downMs: number) => {
     const { site, simulation } = startCluster();
     const { locker } = await site.open("alice");

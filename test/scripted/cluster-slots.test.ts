@@ -1,4 +1,4 @@
-/** D4: the slots of a primary share its readings, and each has its own quarantine. n1 serves two slots. */
+/** The slots of a primary share its readings, and each has its own quarantine. n1 serves two slots. */
 import slotOf from "cluster-key-slot";
 import { expect, test } from "vitest";
 
@@ -53,14 +53,14 @@ test("a slot that has lost its keys has its own quarantine, which a default wait
   expect(locker.nodes().map(({ state }) => state)).toEqual(["admitted", "admitted", "admitted"]);
 });
 
-test("a jump of the clock doesn't shorten the quarantine of a slot (G8)", async () => {
+test("a jump of the clock doesn't shorten the quarantine of a slot", async () => {
   const { simulation, n1, msUntilLocked } = await startCluster();
   simulation.server("n2").importSlot(slotOf(KEY), n1);
   const jump = () => simulation.pass(500).then(() => n1.stepClock(60_000));
   expect(await msUntilLocked(jump)).toBeGreaterThan(QUARANTINE_MS - 50);
 });
 
-test("nor that of a slot which the client hasn't used since its primary was flushed (G8)", async () => {
+test("nor that of a slot which the client hasn't used since its primary was flushed", async () => {
   const { simulation, n1, locker, msUntilLocked } = await startCluster();
   n1.flush();
   while (locker.nodes().every(({ state }) => state !== "quarantined")) await simulation.pass(100);
@@ -69,7 +69,7 @@ test("nor that of a slot which the client hasn't used since its primary was flus
   expect(await msUntilLocked()).toBeGreaterThan(QUARANTINE_MS - 1_000);
 });
 
-test("a slot grants no lock that its primary has evicted (G2)", async () => {
+test("a slot grants no lock that its primary has evicted", async () => {
   const { site, simulation, n1, locker, msUntilLocked } = await startCluster();
   n1.mayEvict = true;
   await simulation.run(locker.using(`{${KEY}}:wakes`, () => {}));

@@ -1,4 +1,4 @@
-/** P1 to P5: the production code through failovers in which the old primary keeps its clients and accepts their writes. */
+/** The production code through failovers in which the old primary keeps its clients and accepts their writes. */
 import { describe, expect, test, vi } from "vitest";
 
 import type { Lease } from "../../src/index.ts";
@@ -73,7 +73,7 @@ describe.each([BY_SENTINEL, BY_ADDRESS])("failover discovered by %s", (name) => 
     expect(simulation.clock.now() - switchedAt).toBeLessThan(pauseMs + 1_500);
   });
 
-  test("a holder cut off from news of the failover stops when it can no longer confirm its primary (P1)", async () => {
+  test("a holder cut off from news of the failover stops when it can no longer confirm its primary", async () => {
     const { simulation, set, b, first, violations, start, take, nameAll } = await site(name);
     await take(first);
     await simulation.pass(1_500);
@@ -86,7 +86,7 @@ describe.each([BY_SENTINEL, BY_ADDRESS])("failover discovered by %s", (name) => 
     expect(detailOf(first)).toMatch(/^no mandate: (0 of 3 Sentinels name n1:6379|a new connection)/);
   });
 
-  test("a trust client that uses the new primary early doesn't shorten its quarantine for strict clients (P5)", async () => {
+  test("a trust client that uses the new primary early doesn't shorten its quarantine for strict clients", async () => {
     const { simulation, set, b, first, violations, start, take, nameAll } = await site(name);
     await take(first);
     b.promote();
@@ -189,7 +189,7 @@ describe.each([BY_SENTINEL, BY_ADDRESS])("failover discovered by %s", (name) => 
 });
 
 describe("with Sentinels", () => {
-  test("a request that left under a mandate and reaches the old primary after it gives no lease, while the holder goes on (P1, E4)", async () => {
+  test("a request that left under a mandate and reaches the old primary after it gives no lease, while the holder goes on", async () => {
     const { simulation, set, a, b, start, take, nameAll } = await site(BY_SENTINEL);
     const times = { ttlMs: 6_000, quarantineTtlMs: 12_000, nodeTimeoutMs: 5_500, addressMoveMs: undefined };
     const options = { ...times, redlockClients: true };
@@ -220,7 +220,7 @@ describe("with Sentinels", () => {
     expect(outcome, "S1: two holders").not.toBe("acquired");
   });
 
-  test("grants no lock if only a minority of Sentinels names the primary, even one that knows no peers (P2)", async () => {
+  test("grants no lock if only a minority of Sentinels names the primary, even one that knows no peers", async () => {
     const { simulation, set, b, violations, start, take, judged } = await site(BY_SENTINEL);
     const [stale, ...rest] = set.sentinels;
     Object.assign(stale ?? {}, { others: 0 });
@@ -240,7 +240,7 @@ describe("with Sentinels", () => {
     expect(String(error)).toContain("1 of 3 Sentinels name n1:6379 as the primary, and 2 must");
   });
 
-  test("quarantines a former primary that Sentinels name again, despite its earlier init (P5)", async () => {
+  test("quarantines a former primary that Sentinels name again, despite its earlier init", async () => {
     const { simulation, set, a, b, first, violations, start, take, nameAll } = await site(BY_SENTINEL);
     first.crash();
     b.promote();
@@ -278,7 +278,7 @@ describe("with Sentinels", () => {
 });
 
 describe("behind an address", () => {
-  test("known limit: an address that returns to a primary that was never demoted gives a new process a second lease (P3)", async () => {
+  test("known limit: an address that returns to a primary that was never demoted gives a new process a second lease", async () => {
     const { simulation, set, a, b, first, violations, start, take } = await site(BY_ADDRESS);
     first.crash();
     b.promote();

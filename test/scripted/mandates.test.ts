@@ -1,4 +1,4 @@
-/** P1, P5: a primary gets its mandate and keeps its record, whatever a refusal, a new Sentinel or a late request did. */
+/** A primary gets its mandate and keeps its record, whatever a refusal, a new Sentinel or a late request did. */
 import { expect, test } from "vitest";
 
 import type { Locker } from "../../src/index.ts";

@@ -27,7 +27,7 @@ function replicaSet(site: Site, attached: readonly SimServer[]): SimReplicaSet {
   return set;
 }
 
-test("P1: a holder on a primary that has restarted, and shows no replica, stops when the address moves", async () => {
+test("a holder on a primary that has restarted, and shows no replica, stops when the address moves", async () => {
   const site = new Site(2, OPTIONS);
   const [n1, n2] = site.servers;
   const set = replicaSet(site, []);
@@ -43,7 +43,7 @@ test("P1: a holder on a primary that has restarted, and shows no replica, stops 
   site.expectOneHolderAtATime();
 });
 
-describe("P1: a client that has missed the move still reaches the old primary, and not the new one", () => {
+describe("a client that has missed the move still reaches the old primary, and not the new one", () => {
   /** Such an address has no probes until its server shows a replica. A balancer that rewrites no packet can still move it. */
   function seemingFixed(site: Site): SimReplicaSet {
     const [set, { names }] = [replicaSet(site, []), site.simulation];
@@ -105,7 +105,7 @@ describe("P1: a client that has missed the move still reaches the old primary, a
   });
 });
 
-test("P4: with addressMoveMs, a new primary waits for the old one's mandates although a restart hides its promotion", async () => {
+test("with addressMoveMs, a new primary waits for the old one's mandates although a restart hides its promotion", async () => {
   const site = new Site(2, { ...OPTIONS, addressMoveMs: 1_000 });
   const [, n2] = site.servers;
   const set = replicaSet(site, [n2]);
@@ -120,7 +120,7 @@ test("P4: with addressMoveMs, a new primary waits for the old one's mandates alt
   site.expectOneHolderAtATime();
 });
 
-describe("P6: the password has changed, and the holder has only her open connection to the old primary", () => {
+describe("the password has changed, and the holder has only her open connection to the old primary", () => {
   /** Her lease goes on for longer than a mandate and a TTL, so n1 confirms itself by refusing her. */
   async function holdThroughRotation(site: Site): Promise<Lease> {
     const lease = await site.take(await site.open("alice"));

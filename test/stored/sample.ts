@@ -10,7 +10,7 @@ export type Mode = (typeof MODES)[number];
 export const LOCK_MS = 600_000;
 /** The lockers' ttl. A test can sit out a quarantine of this length, and a busy machine loses no lease. */
 const TTL_MS = 40_000;
-/** The markers of the first slot, and of the middle one, which stands for a primary (D4). */
+/** The markers of the first slot, and of the middle one, which stands for a primary. */
 const [FIRST_MARKER, HOME_MARKER] = ["holdfast:node:{3560}", "holdfast:node:{8209}"];
 
 /** The stored data names its server and its time. */

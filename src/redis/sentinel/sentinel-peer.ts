@@ -99,7 +99,7 @@ export class SentinelPeer {
     if (!this.isReady) this.#questions.open();
   }
 
-  /** Asks once per poll, without waiting for earlier replies, which a busy process reads late (L12). */
+  /** Asks once per poll, without waiting for earlier replies, which a busy process reads late. */
   async ask(): Promise<void> {
     const { session } = this.#questions;
     if (this.#asking.session !== session) this.#asking = { session, count: 0, poll: 0 };

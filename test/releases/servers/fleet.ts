@@ -72,7 +72,7 @@ export async function noticesOf({ nodes }: TestServers): Promise<Notices> {
   return { heard, stop: () => clients.forEach((client) => client.disconnect()) };
 }
 
-/** Resolves once an extension has reported a waiter to the holder (Q7). */
+/** Resolves once an extension has reported a waiter to the holder. */
 export async function isWanted(lease: today.Lease): Promise<void> {
   await waitFor(
     async () => {

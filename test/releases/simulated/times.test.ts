@@ -58,7 +58,7 @@ test.each(SIZES)(
       simulation.run(client.locker.using(`${key} of ${client.name}`, () => "locked"));
     const workers = BUILDS.map((build) => start(`${build} worker`, KEEPS_RECORDS));
     for (const worker of workers) await using(worker, "first");
-    // G8: in its first minute, a client would take the jump for a new incarnation and raise all fences.
+    // In its first minute, a client would take the jump for a new incarnation and raise all fences.
     await simulation.pass(60_000);
     for (const server of servers) server.stepClock(AHEAD_MS);
     for (const ends = simulation.clock.now() + WORK_MS; simulation.clock.now() < ends;) {

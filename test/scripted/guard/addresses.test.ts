@@ -15,7 +15,6 @@ function replicate({ simulation: { clock } }: Scene, primary: SimServer, replica
   return replicas;
 }
 
-// P4
 test("the new primary has restarted, and only a process that saw the old one's replica knows of a failover", async () => {
   const deployment = behindAddress(ttl(1_000));
   const { scene, old, next } = deployment;
@@ -30,7 +29,6 @@ test("the new primary has restarted, and only a process that saw the old one's r
   await scene.served(scene.seek(bob));
 });
 
-// P4
 story("a service that shows one ID and no promotion fails over", ["run_id", "master_replid"], async (id) => {
   const deployment = behindAddress(ttl(1_000));
   const { scene, next } = deployment;
@@ -43,7 +41,6 @@ story("a service that shows one ID and no promotion fails over", ["run_id", "mas
   await scene.served(scene.seek(scene.start("bob")));
 });
 
-// P3, P4
 test("a DNS cache leads the holder to the old primary for all of addressMoveMs", async () => {
   const deployment = behindAddress({ ...ttl(1_000), addressMoveMs: 3_000 });
   const { scene, next, stale } = deployment;
@@ -72,7 +69,6 @@ function unseenFailover() {
   return { scene, happen };
 }
 
-// G14
 test("a first replica comes, takes over and is forgotten while a process is paused", async () => {
   const { scene, happen } = unseenFailover();
   await scene.declare();
@@ -87,7 +83,6 @@ test("a first replica comes, takes over and is forgotten while a process is paus
   await scene.pass(2_000);
 });
 
-// P1
 test("a strict locker joins its process's old connection, to a primary that was replaced long ago", async () => {
   const { scene, happen } = unseenFailover();
   await scene.declare();
@@ -100,7 +95,7 @@ test("a strict locker joins its process's old connection, to a primary that was 
   await scene.pass(3_000);
 });
 
-/** P6. Alice holds the key on n1, whose replicas are `attached`. No server will accept her password any more. */
+/** Alice holds the key on n1, whose replicas are `attached`. No server will accept her password any more. */
 async function beforeRotation(attached: readonly string[]) {
   const deployment = behindAddress({ ...ttl(1_000), addressMoveMs: 2_000 }, 3);
   const { scene, old } = deployment;
@@ -226,7 +221,7 @@ test("the address moves to a full server, while a monitor's logins fail on the o
   await serveBob(bob);
 });
 
-/** G18. n1 and n2 are independent and in use. `route` chooses the server for each connection of a process, by their number. */
+/** n1 and n2 are independent and in use. `route` chooses the server for each connection of a process, by their number. */
 async function behindBalancer(route: (process: string, count: number) => number) {
   const scene = new Scene(2, { mode: "single", knows: ["balancer"], ...ttl(1_000) });
   scene.simulation.names.set("balancer", (adapterTo, { name }) => {

@@ -47,7 +47,6 @@ const LOSSES: Record<string, (cluster: Cluster) => void> = {
     moveSlot();
   },
 };
-// D4, G1, G19
 for (const [loss, happen] of Object.entries(LOSSES))
   story(
     `a slot loses a lock: ${loss}`,
@@ -59,7 +58,6 @@ for (const [loss, happen] of Object.entries(LOSSES))
     },
   );
 
-// D4, G2, G19
 story("a slot's lock is evicted", pairs(RIVALS, [false, true]), async ([rival, isNoticed]) => {
   const { scene, old, bob } = await held(rival, ttl(10_000), true);
   old.evict(KEY);
@@ -67,7 +65,6 @@ story("a slot's lock is evicted", pairs(RIVALS, [false, true]), async ([rival, i
   await scene.served(scene.seek(bob()));
 });
 
-// D4, G8
 story(
   "a primary's clock jumps ahead during the quarantine of a slot that came without its keys",
   [300, 1_500],
@@ -81,7 +78,6 @@ story(
   },
 );
 
-// D4, G8
 test("a flushed primary's clock jumps ahead before a connected process first uses the slot", async () => {
   const { scene, old, bob } = await held("is connected", ttl(20_000));
   old.flush();
@@ -90,7 +86,6 @@ test("a flushed primary's clock jumps ahead before a connected process first use
   await scene.served(scene.seek(bob()));
 });
 
-// G15
 test("a process with a short TTL meets a slot without its keys, which one with a long TTL has seen first", async () => {
   const { scene, moveSlot } = await held("is new", ttl(20_000));
   moveSlot(true);
@@ -100,7 +95,6 @@ test("a process with a short TTL meets a slot without its keys, which one with a
   await scene.served(scene.seek(scene.start("bob", ttl(1_000))));
 });
 
-// G3
 test("a process with a short TTL has used a slot beside a long lock, and the slot moves without its keys", async () => {
   const { scene, moveSlot } = await held("is new", ttl(20_000));
   const bob = await scene.join("bob", ttl(1_000));
@@ -108,7 +102,7 @@ test("a process with a short TTL has used a slot beside a long lock, and the slo
   await scene.served(scene.seek(bob));
 });
 
-// D1: the winner and its predecessor each count themselves, so each has a majority.
+// The winner and its predecessor each count themselves, so each has a majority.
 story(
   "one of two other primaries hears of an election long before the other",
   ["n2", "n3"],
@@ -130,7 +124,7 @@ story(
   },
 );
 
-// D1: maps from before the reading may mean an earlier term.
+// Maps from before the reading may mean an earlier term.
 test("a shard fails over and back, and a process still has the other primaries' first maps", async () => {
   const cluster = inCluster(ttl(1_000));
   const { scene, old, next, tell } = cluster;
@@ -155,7 +149,6 @@ test("a shard fails over and back, and a process still has the other primaries' 
   await scene.served(seeking);
 });
 
-// G16
 const UNDECLARED: Record<string, (cluster: Cluster) => void> = {
   "restarts empty": ({ scene, old }) => scene.restart(old),
   "is flushed": ({ old }) => old.flush(),
@@ -175,7 +168,6 @@ for (const [loss, happen] of Object.entries(UNDECLARED))
     await scene.served(scene.seek(bob));
   });
 
-// G1, E4
 test("a backup of a primary costs no pause, and a move of the slot no lease", async () => {
   const { scene, old, moveSlot } = inCluster(ttl(10_000));
   const alice = await scene.open("alice");

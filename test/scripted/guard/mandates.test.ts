@@ -19,7 +19,7 @@ const DEPLOYMENTS: Record<string, (options: Options) => Deployment> = {
 };
 
 for (const [where, deploy] of Object.entries(DEPLOYMENTS)) {
-  // P1, P4, D1. The rate is just within `driftFactor`.
+  // The rate is just within `driftFactor`.
   story(
     `${where}, a holder with a slow clock extends on the old primary for as long as she can`,
     [0, 500],
@@ -37,7 +37,7 @@ for (const [where, deploy] of Object.entries(DEPLOYMENTS)) {
     },
   );
 
-  // P1: a mandate counts from its question.
+  // A mandate counts from its question.
   storyBySteps(
     `${where}, a process pauses with a confirmation of the old primary unread, until a rival holds the key`,
     async (step) => {
@@ -60,7 +60,7 @@ for (const [where, deploy] of Object.entries(DEPLOYMENTS)) {
     deploy === inCluster ? ["slow"] : [],
   );
 
-  // P1, E4: a new lock needs a mandate until its reply. With `redlockClients`, an expired lock leaves no end behind that would refuse it.
+  // A new lock needs a mandate until its reply. With `redlockClients`, an expired lock leaves no end behind that would refuse it.
   test(`${where}, a request reaches the old primary once the lock has expired there, and its holder has moved on`, async () => {
     const deployment = deploy({ ...ttl(6_000), nodeTimeoutMs: 5_500, redlockClients: true });
     const { scene, old, next, informed } = deployment;
@@ -83,7 +83,6 @@ for (const [where, deploy] of Object.entries(DEPLOYMENTS)) {
     expect(lease.isHeld(), "the lease outlives the failover").toBe(true);
   });
 
-  // E4, D4
   test(`${where}, a short lease moves to the new primary while a rival can still get the key from the old one`, async () => {
     const deployment = deploy(ttl(600));
     const { scene, old, next, informed } = deployment;
@@ -104,7 +103,7 @@ for (const [where, deploy] of Object.entries(DEPLOYMENTS)) {
     await scene.served(seeking);
   });
 
-  // G14, P1: the first request after a quiet time rests on no old reading.
+  // The first request after a quiet time rests on no old reading.
   if (deploy !== inCluster)
     story(
       `${where}, a process that has long been idle misses a failover, and asks the old primary`,
@@ -126,7 +125,6 @@ for (const [where, deploy] of Object.entries(DEPLOYMENTS)) {
       },
     );
 
-  // G6, G14
   test(`${where}, a process that has slept through a failover begins no second quarantine`, async () => {
     const deployment = deploy(ttl(1_000));
     const { scene, old, next } = deployment;
@@ -142,7 +140,7 @@ for (const [where, deploy] of Object.entries(DEPLOYMENTS)) {
     expect(await scene.locks(bob), "the other goes on").toBe(true);
   });
 
-  // P4: only the epoch, the option or the cluster tells that it has replaced another.
+  // Only the epoch, the option or the cluster tells that it has replaced another.
   test(`${where}, the new primary restarts before any client has seen it`, async () => {
     const deployment = deploy(ttl(1_000));
     const { scene, informed } = deployment;

@@ -1,4 +1,4 @@
-/** P2, P5: Sentinels that disagree, forget or change their mind. */
+/** Sentinels that disagree, forget or change their mind. */
 import { test } from "vitest";
 
 import type { SimServer } from "../../../lab/sim/index.ts";
