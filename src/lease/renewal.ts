@@ -105,7 +105,8 @@ export class Renewal {
     const control = this.#control;
     const { lease, lock } = control;
     checkTtl(control.terms.home.settings, ttlMs);
-    const isWon = await this.#call(() => this.#lockTtlMs(ttlMs));
+    const before = lock.round;
+    const isWon = (await this.#call(() => this.#lockTtlMs(ttlMs))) || this.#wasGrantedBeforeItsEnd(before);
     // A release in the meantime is no error: programs call both without awaiting either.
     if (!isWon || control.loss() !== undefined) control.throwIfEnded();
     if (!isWon) {
@@ -118,6 +119,12 @@ export class Renewal {
     }
     this.ttlMs = Math.max(this.ttlMs, ttlMs);
     control.prolongShort(ttlMs);
+  }
+
+  /** After a release, `close` may end a connection whose vote the count needed. Nothing relies on that count any more. */
+  #wasGrantedBeforeItsEnd(before: Round | undefined): boolean {
+    const { round, fleet } = this.#control.lock;
+    return !this.#control.isOpen && round !== before && (round?.votes.length ?? 0) >= fleet.quorum;
   }
 
   /** Resolves to whether the servers have confirmed the lock. */

@@ -88,6 +88,8 @@ export class Fleet implements Fleets {
   canLock = true;
   canRenew = true;
 
+  /** Metrics hold it weakly. It isn't the upkeep itself, through which a log of an event would reach the passwords. */
+  readonly #watched = { watch: (): void => this.upkeep?.watch() };
   readonly #context: FleetContext;
   readonly #fleets: Fleets | undefined;
   readonly #looks = new Set<Latch>();
@@ -252,11 +254,8 @@ export class Fleet implements Fleets {
   }
 
   report(states: readonly FleetNodeState[]): void {
-    const { upkeep } = this;
-    // Not the upkeep itself, through which a log of the event would reach the passwords.
-    const source = { watch: () => upkeep?.watch() };
-    for (const { node, state, detail } of upkeep ? states : [])
-      this.#context.events.emit(() => watchable({ type: "node", node, state, detail }, source));
+    for (const { node, state, detail } of this.upkeep ? states : [])
+      this.#context.events.emit(() => watchable({ type: "node", node, state, detail }, this.#watched));
   }
 
   async opened(): Promise<void> {
