@@ -185,8 +185,8 @@ export const WEAKENINGS: readonly Weakening[] = [
   ["C1: the margin is three windows", "3 * clockWindowMs", "2.9 * clockWindowMs", "the margin"],
   [
     "C1: a client relies on one horizon",
-    "Math.min(ttlMs, terms.horizonMs)",
-    "ttlMs",
+    "Math.min(lastingMs(Math.min(ttlMs, terms.horizonMs), terms), mostMs)",
+    "lastingMs(ttlMs, terms)",
     "one server and old disks",
   ],
   ["C2: times fit one window", "&& isOnTime", "", "the margin"],
