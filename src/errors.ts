@@ -21,7 +21,7 @@ export interface NodeReport {
   /** That holder's remaining ttl, in ms; Infinity for another program's lock without a ttl. */
   readonly remainingMs?: number;
   /** Why the node is in quarantine, if it is and the client knows: see `FleetNodeState`. */
-  readonly quarantineCause?: "failover" | "data-loss" | "eviction" | "new";
+  readonly quarantineCause?: "failover" | "data-loss" | "eviction" | "new" | "new-name";
 }
 
 /** The codes of all errors. docs/troubleshooting.md has a section for each. */
@@ -302,6 +302,8 @@ export function quarantineAdvice(causes: readonly NodeReport["quarantineCause"][
     return "An eviction may delete a held lock, so a node grants new locks only once it has evicted nothing for a whole quarantine. Give it more memory or maxmemory-policy noeviction, or accept a second holder with allowEviction: true.";
   if (causes.includes("failover"))
     return `After a failover, the new primary grants no lock until those of the old primary have expired. ${wait}`;
+  if (causes.includes("new-name"))
+    return `A name that is new to its server may have led to another one before, whose locks must expire first. ${wait}`;
   if (causes.includes("data-loss") || causes.length < nodes)
     return `A node that restarted or lost its data has no vote until every lock that it may have forgotten has expired. ${wait}`;
   return QUARANTINE_ADVICE;

@@ -86,7 +86,7 @@ export class PrimaryVoter extends RedisVoter implements TablesOwner {
     this.#swept = Math.floor(peers.random() * this.slots.length);
   }
 
-  get slots(): readonly number[] {
+  override get slots(): readonly number[] {
     return this.#cluster.topology.slotsOf(this.#member);
   }
 
@@ -198,7 +198,7 @@ export class PrimaryVoter extends RedisVoter implements TablesOwner {
     const leftMs = horizonMs + this.#handOverMs - this.#ageMsOf(head, nowUs);
     if (leftMs <= 0) return undefined;
     return {
-      past: head.past,
+      cause: head.past,
       endsAt: clock.coarseNow() + leftMs,
       longerMs: horizonMs > terms.horizonMs ? horizonMs : undefined,
     };

@@ -4,14 +4,14 @@
  */
 import type { Clock, Instant } from "../clock/clock.ts";
 import type { Settings } from "../options/settings.ts";
-import { isWatchedBySentinels, routeOf } from "../redis/address/route.ts";
-import type { Confirmation } from "../redis/authority.ts";
+import { isRemote, isWatchedBySentinels, resolvesElsewhere, routeOf } from "../redis/address/route.ts";
+import type { Confirmation, Denial } from "../redis/authority.ts";
 import type { Route } from "../redis/connection.ts";
 import type { Link } from "../redis/link.ts";
 import { briefMandateMs, handOverMs, mandateMs, type Terms } from "../rules.ts";
 import { type Info, lackingIds, processOf, runIdOf, wasPromoted } from "../single/reading.ts";
 import { replicasIn } from "../single/replicas.ts";
-import type { Head } from "../table/calls.ts";
+import { digestOf, type Head } from "../table/calls.ts";
 import { type Source, type Succession, successionAfter } from "./mandate.ts";
 import { RefusedProbes } from "./refused-probes.ts";
 
@@ -67,9 +67,16 @@ export class ByAddress implements Source {
 
   get succession(): Succession | undefined {
     const [key, terms] = [this.#link.name, this.#terms];
-    if (this.#isSuccessor) return successionAfter(handOverMs(this.#settings.addressMoveMs, terms), key);
+    const needsOwnDate = this.#mayBeNewName;
+    if (this.#isSuccessor)
+      return { ...successionAfter(handOverMs(this.#settings.addressMoveMs, terms), key), needsOwnDate };
     const contestMs = briefMandateMs(terms) / (1 - terms.driftFactor);
-    return this.#knownRoute === "fixed" ? undefined : { key, epoch: 0, handOverMs: 0, contestMs };
+    return this.#knownRoute === "fixed" ? undefined : { ...successionAfter(0, key), needsOwnDate, contestMs };
+  }
+
+  /** A reader reports the server as its other clients find it. */
+  get #mayBeNewName(): boolean {
+    return isRemote(this.#link) && this.#knownRoute !== "fixed" && !this.#settings.readOnly;
   }
 
   get reachedAt(): Instant {
@@ -86,8 +93,10 @@ export class ByAddress implements Source {
       Number(info.get("sync_full")) + Number(info.get("sync_partial_ok")),
     ];
     this.#refused?.noteReading({ replicas, departedReplicas: syncs - Number(info.get("connected_slaves")) });
-    // The route decides how a young table is dated. Otherwise it can wait until after the first lock.
-    const isSettled = head?.process === processOf(info) && (head.isUsed || head.dateUs === 0);
+    // The route decides whether the name needs a date. Otherwise it can wait until after the first lock.
+    const isSettled =
+      head?.process === processOf(info) &&
+      (this.#mayBeNewName ? digestOf(this.#link.name) in head.names : head.isUsed || head.dateUs === 0);
     if (!isSettled && this.#settings.isGuarded) await this.#findRoute(info);
     return this.#objectionBySentinels(info);
   }
@@ -104,15 +113,21 @@ export class ByAddress implements Source {
     const [last, askedAt] = [this.#last, this.#clock.now()];
     if (last !== undefined && this.#knownRoute === undefined) void this.#findRoute(last.info);
     const probe = (knocks: boolean) => this.#link.confirm(runId, knocks);
-    const refused = this.#mayHaveReplicas ? this.#refused : undefined;
-    const reply = await (refused?.confirm(probe, this.#headOf()?.dateUs === 0) ?? probe(false));
-    if (reply.fault === undefined && last !== undefined) this.#noteReached(last);
-    if (reply.fault === undefined || reply.hasMoved === true || this.#mayHaveReplicas) return reply;
-    return this.#despiteFailure(askedAt);
+    const isDeclared = this.#headOf()?.dateUs === 0;
+    const reply = await (this.#refused?.confirm(probe, isDeclared, !this.#mayHaveReplicas) ?? probe(false));
+    if (reply.fault !== undefined) return this.#afterFailure(reply, askedAt);
+    if (last !== undefined) this.#noteReached(last);
+    return reply;
   }
 
-  /** It counts until the next probe can have failed as slowly, so that no vote waits for that. A longer time was a pause of this process. */
-  #despiteFailure(askedAt: Instant): Confirmation {
+  /**
+   * A failed probe confirms a server without replicas, unless it shows another server. It counts until the next probe can have failed
+   * as slowly, so that no vote waits for that. A longer time was a pause of this process.
+   */
+  #afterFailure(reply: Denial, askedAt: Instant): Confirmation {
+    if (reply.hasMoved === true || this.#mayHaveReplicas) return reply;
+    if (reply.refusal === undefined && resolvesElsewhere(this.#link))
+      return { fault: `its name has another address now, and ${reply.fault}` };
     const tookMs = this.#clock.now() - askedAt;
     const aheadMs = tookMs <= SLOWEST_PROBE * this.#settings.connectTimeoutMs ? 2 * tookMs : 0;
     return { askedAt: askedAt + aheadMs, holds: () => !this.#mayHaveReplicas };

@@ -16,14 +16,16 @@ export interface Succession {
   readonly key: string | undefined;
   /** Above 0 if the name may have led to the same incarnation before, and elsewhere in between. */
   readonly epoch: number;
-  /** 0 if nothing shows a predecessor. The name then needs a date only until the incarnation is used. */
+  /** Whether the name needs its date even if `init` has declared the incarnation under another, or a client has used it. */
+  readonly needsOwnDate: boolean;
+  /** 0 if nothing shows a predecessor. */
   readonly handOverMs: number;
   /** For how long after its date a predecessor may grant locks (M3). */
   readonly contestMs: number;
 }
 
 export function successionAfter(handOverMs: number, key?: string, epoch: number = 0): Succession {
-  return { key, epoch, handOverMs, contestMs: handOverMs };
+  return { key, epoch, needsOwnDate: epoch > 0, handOverMs, contestMs: handOverMs };
 }
 
 /** Whoever names the primary: its address, its Sentinels or its cluster. */
@@ -58,7 +60,7 @@ interface Question {
 const IN_USE_MS = 5_000;
 /** Between two renewals. Below the least, only votes ask. */
 const RENEWAL_MS = { least: 250, most: 1_000 } as const;
-/** A renewal begins this long, and twice the time of the last one, before the mandate ends. */
+/** A renewal begins this long, and twice the time of the last one rounded to it, before the mandate ends. */
 const LEAD_MS = 100;
 /** A question takes a busy process about three of its pauses. More open ones would only pile up on a server that hangs. */
 const OPEN_MAX = 4;
@@ -162,11 +164,13 @@ export class Mandate {
     this.#timer?.cancel();
   }
 
+  /** At a multiple of the period, so that the lockers of a process ask together, and share one question. */
   get #dueAt(): Instant {
     const { lastsMs = Infinity } = this;
-    const afterMs = Math.max(lastsMs / 2, lastsMs - LEAD_MS - 2 * this.#tookMs);
+    const leadMs = LEAD_MS * Math.round(1 + (2 * this.#tookMs) / LEAD_MS);
+    const periodMs = Math.ceil(Math.min(RENEWAL_MS.most, Math.max(1, lastsMs / 2, lastsMs - leadMs)));
     const { askedAt = -Infinity, calledAt = -Infinity } = this.#held ?? {};
-    return Math.min(askedAt, calledAt) + Math.min(RENEWAL_MS.most, afterMs);
+    return (Math.floor(Math.min(askedAt, calledAt) / periodMs) + 1) * periodMs;
   }
 
   #plan(): void {

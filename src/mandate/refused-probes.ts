@@ -6,7 +6,7 @@
  */
 import type { Clock, Instant } from "../clock/clock.ts";
 import type { Settings } from "../options/settings.ts";
-import type { Confirmation, Refusal } from "../redis/authority.ts";
+import type { Confirmation, Denial, Refusal } from "../redis/authority.ts";
 import { noticeChannel } from "../table/names.ts";
 
 export interface OpenSession {
@@ -35,6 +35,7 @@ interface Sample {
   readonly startedBy: Instant;
   /** So far. Redis counts logins and knocks since 6.2. */
   readonly refusals: Readonly<Record<Refusal, number>>;
+  readonly countsErrors: boolean;
   readonly departed: number;
   /** How many of those were only the second connection of a replica. */
   readonly secondChannels: number;
@@ -51,6 +52,8 @@ const POLL_MS = 100;
 const POLLS_MAX = 15;
 /** Bounds the memory while a replica lags. */
 const SAMPLES_MAX = 32;
+
+const ELSEWHERE = "its address may lead to another server";
 
 /** For one server process. */
 export class RefusedProbes {
@@ -93,10 +96,14 @@ export class RefusedProbes {
     this.#forgetCountsBefore(this.#clock.now() - this.#terms.addressMoveMs - DEPARTED_MS);
   }
 
-  /** `isDeclared`: no server under this name had a lock when the present incarnation was declared (C13). */
+  /**
+   * `isDeclared`: no server under this name had a lock when the present incarnation was declared (C13).
+   * `isAlone`: the server can have no replica. A refused probe then stays a fault, with `hasMoved` if another server has answered it.
+   */
   async confirm(
     probe: (knocks: boolean) => Promise<Confirmation>,
     isDeclared: boolean,
+    isAlone = false,
   ): Promise<Confirmation> {
     const askedAt = this.#clock.now();
     const ended = this.#ended;
@@ -108,13 +115,23 @@ export class RefusedProbes {
     if (reply.fault === undefined || reply.refusal === undefined) return reply;
     if (this.#probes === "accepted") {
       this.#probes = "refused";
-      return this.confirm(probe, isDeclared);
+      return this.confirm(probe, isDeclared, isAlone);
     }
+    if (isAlone) return this.#ofLoneServer(reply, before);
     const isCounted = await this.#hasCounted(reply.refusal, before, isDeclared);
     // The server doesn't say whose refusal it has counted. A probe of another question may have come before the address moved.
     const isHere = isCounted && this.#begun === ended + 1;
-    const doubt = isHere ? await this.#doubt(askedAt, isDeclared) : "its address may lead to another server";
+    const doubt = isHere ? await this.#doubt(askedAt, isDeclared) : ELSEWHERE;
     return doubt === undefined ? {} : { fault: `${doubt}, and ${reply.fault}` };
+  }
+
+  /** A proxy may refuse a connection or a login by itself, but only a server answers a knock. */
+  async #ofLoneServer(reply: Denial, before: Sample | undefined): Promise<Denial> {
+    if (reply.refusal === "knock" && before?.countsErrors === true)
+      await this.#hasCounted("knock", before, false);
+    return this.#probes === "elsewhere"
+      ? { fault: `${ELSEWHERE}, and ${reply.fault}`, hasMoved: true }
+      : reply;
   }
 
   /** Whether this server has counted such a refusal since `before`, as it has for every refused probe so far. */
@@ -191,6 +208,7 @@ function sampleIn(info: string, askedAt: Instant, answeredAt: Instant): Sample {
       login: sumIn(info, "errorstat_(?:WRONGPASS|NOAUTH):count="),
       knock: sumIn(info, "errorstat_NOPROTO:count="),
     },
+    countsErrors: info.includes("# Errorstats"),
     departed: departedReplicasIn(info),
     secondChannels: secondChannelsIn(info),
     offset: numberIn(info, "master_repl_offset"),

@@ -55,7 +55,7 @@ function faultOf({ reason, detail, cause, standing }: Fault, node: string, now: 
   const why = explained(node, quarantine) || ", until all it may have forgotten has expired";
   const text =
     leftMs > 0 ? `in quarantine for ${leftMs} ms more${why}` : "was in quarantine at the last attempt";
-  return { verdict: "refused", reason: "quarantined", detail: text, quarantineCause: quarantine.past };
+  return { verdict: "refused", reason: "quarantined", detail: text, quarantineCause: quarantine.cause };
 }
 
 function whyUncounted(vote: Grant, fleet: Fleet, round: Round, claim: Claim | undefined): Said | undefined {

@@ -126,6 +126,11 @@ export abstract class Admission {
   /** Called when the server may take requests again. */
   protected abstract onFit(): void;
 
+  /** Of a cluster's primary. */
+  get slots(): readonly number[] {
+    return [];
+  }
+
   /** The name of the table of a cluster's slot. Without one, that of the table which `table` watches. */
   tableOf(_slot: number | undefined): string {
     return TABLE;
@@ -173,14 +178,8 @@ export abstract class Admission {
   /** Whether one command shows that it is still the same primary. */
   async isUnchanged(): Promise<boolean> {
     const info = await reading.readInfo(this.link).catch(() => undefined);
-    const { settings } = this.peers;
-    return (
-      info !== undefined &&
-      !reading.isFull(info) &&
-      info.get("role") !== "slave" &&
-      isRight(this.table, info, settings) &&
-      reading.objectionTo(info, settings, this.peers.terms.servers === 1) === undefined
-    );
+    if (info === undefined || reading.isFull(info)) return false;
+    return isRight(this.table, info, this.peers.settings) && this.#objectionTo(info) === undefined;
   }
 
   get isExamining(): boolean {
@@ -213,7 +212,7 @@ export abstract class Admission {
 
   /** In a cluster, 0.8.0 keeps up the marker of a primary's middle slot. */
   async #readTable(server: Reader): Promise<Found> {
-    const { link, slots = [] } = this as { readonly link: Link; readonly slots?: readonly number[] };
+    const { link, slots } = this;
     const [found, traces] = await Promise.all([
       reading.readTable(server, this.peers.clock, this.tableOf(undefined)),
       link instanceof Bridge ? link.readTraces(server, this.tableOf(slots[slots.length >> 1])) : undefined,
@@ -356,7 +355,7 @@ export abstract class Admission {
   /** For `Peers.onChange`, since one server's standing can depend on another's. */
   restate(): void {
     this.mandate.restate();
-    this.standing = this.#standing();
+    this.standing = this.#standingOfSession() ?? this.#standingOfTable();
   }
 
   /** Call when a reply shows another incarnation or process than the last reading. */
@@ -373,7 +372,8 @@ export abstract class Admission {
     this.peers.onTime(this, moment);
   }
 
-  #standing(): Standing {
+  /** Undefined if it is connected, has been read, and is the server that its name stands for. */
+  #standingOfSession(): Standing | undefined {
     const { link } = this;
     const wasIdle = this.peers.clock.coarseNow() - this.heardAt > IDLE_MS;
     if (!link.isReady) return unconnected(link, this.#hasWorked, wasIdle);
@@ -385,11 +385,10 @@ export abstract class Admission {
     const objection = this.peers.objectionTo(this);
     if (objection !== undefined) return excluded(objection);
     const { denial } = this.mandate;
-    if (denial !== undefined) return withoutMandate(denial);
-    return this.#standingWithMandate();
+    return denial && withoutMandate(denial);
   }
 
-  #standingWithMandate(): Standing {
+  #standingOfTable(): Standing {
     const [youth, refusal] = [this.youth(), this.#ofCalls()];
     // A refusal outlasts a quarantine, so it explains more.
     if (refusal !== undefined) return { ...refusal, takes: youth?.takes ?? "all" };
@@ -419,7 +418,7 @@ export abstract class Admission {
           kind: this.isDating ? "recovering" : "out",
           state: "unadmitted",
           takes: "leases",
-          detail: UNDATED + explained(this.name, { past: head.past }),
+          detail: UNDATED + explained(this.name, { cause: head.past }),
         }
       : undefined;
   }

@@ -28,16 +28,16 @@ export interface FleetNodeState {
     /**
      * `failover`: it was promoted. `data-loss`: it has been in use, and was restarted or flushed.
      * `eviction`: it has been in use, and has evicted its locks. `new`: nothing shows that it has been in
-     * use, though it may have been.
+     * use, though it may have been. `new-name`: no client has reached it by this name before.
      */
-    readonly cause: "failover" | "data-loss" | "eviction" | "new";
+    readonly cause: "failover" | "data-loss" | "eviction" | "new" | "new-name";
     /** The time until it may vote, in ms. */
     readonly remainingMs: number;
   };
 }
 
 export interface Quarantine {
-  readonly past: Past;
+  readonly cause: Past | "new-name";
   readonly endsAt: Instant;
   /** Another client's horizon, if that makes it longer. */
   readonly longerMs: number | undefined;
@@ -132,21 +132,22 @@ export function stateOf(
   if (quarantine === undefined) return withCause({ node, state, detail }, cause);
   const remainingMs = Math.max(0, Math.ceil(quarantine.endsAt - now));
   const text = `may vote in ${remainingMs} ms${explained(node, quarantine)}`;
-  return { node, state, detail: text, quarantine: { cause: quarantine.past, remainingMs } };
+  return { node, state, detail: text, quarantine: { cause: quarantine.cause, remainingMs } };
 }
 
 /** What follows the length of a quarantine in a message, if it has an unusual cause or length. */
 export function explained(
   node: string,
-  { past, longerMs }: Pick<Quarantine, "past"> & Partial<Quarantine>,
+  { cause, longerMs }: Pick<Quarantine, "cause"> & Partial<Quarantine>,
 ): string {
   const since = {
     new: "",
     "data-loss": "",
+    "new-name": ", since no client has reached it by this name before",
     failover: `, since a failover has made ${printable(node)} the primary`,
     eviction:
       ", since it has evicted keys that may have been locks (give it more memory, or the maxmemory-policy noeviction; without redlockClients, one that begins with volatile will do)",
-  }[past];
+  }[cause];
   return longerMs === undefined
     ? since
     : `${since}; it lasts so long because a lock may be outstanding with a ttl of ${longerMs} ms`;

@@ -114,9 +114,9 @@ export class TableWatch {
 
   /** Another client may have dated it by another name, before this one led to it (M2). */
   #dateIn({ dateUs, isUsed, names }: Head): number {
-    const { key, epoch, handOverMs } = this.succession ?? {};
+    const { key, needsOwnDate, handOverMs } = this.succession ?? {};
     if (key === undefined) return dateUs;
-    const needsOwn = epoch !== 0 || (dateUs > 0 && (handOverMs !== 0 || !isUsed));
+    const needsOwn = needsOwnDate === true || (dateUs > 0 && (handOverMs !== 0 || !isUsed));
     return names[digestOf(key)] ?? (needsOwn ? Infinity : dateUs);
   }
 
@@ -156,8 +156,15 @@ export class TableWatch {
 
   #noteQuarantine(head: Head, epoch: number, horizonMs: number, leftMs: number): void {
     const longerMs = horizonMs > this.#terms.horizonMs ? horizonMs : undefined;
-    const past = epoch > 0 && head.past !== "eviction" ? "failover" : head.past;
-    if (leftMs < Infinity) this.quarantine = { past, endsAt: this.#clock.coarseNow() + leftMs, longerMs };
+    const endsAt = this.#clock.coarseNow() + leftMs;
+    if (leftMs < Infinity) this.quarantine = { cause: this.#causeOf(head, epoch), endsAt, longerMs };
+  }
+
+  #causeOf({ past, isUsed }: Head, epoch: number): Quarantine["cause"] {
+    if (epoch > 0) return past === "eviction" ? past : "failover";
+    return this.succession?.needsOwnDate === true && (isUsed || this.stored?.dateUs === 0)
+      ? "new-name"
+      : past;
   }
 
   /** Call before it watches another table, so that a return to this one is no rollback. */

@@ -111,6 +111,23 @@ test.each([
   },
 );
 
+test("without replicas, locks go on after a new password, and stop after a move to a server with one", async () => {
+  const [old, next] = await Promise.all([startNode({}), startNode({})]);
+  const proxy = await startProxy(old.port);
+  cleanUp(() => Promise.all([proxy[Symbol.asyncDispose](), old.dispose(), next.dispose()]));
+  const inputs = inputsFor(proxy.port);
+  const { lockers, lockEach } = await lockersOf(inputs);
+  for (const node of [old, next]) await node.cli("CONFIG", "SET", "requirepass", "rotated");
+  await untilMandatesLapse();
+  expect(await lockEach()).toEqual(inputs.map(() => "held"));
+
+  proxy.moveTo(next.port);
+  await untilMandatesLapse();
+  const errors = await Promise.all(lockers.map((locker) => failure(locker.acquire("k", { waitMs: 3_000 }))));
+  const message = expect.stringContaining("its address may lead to another server");
+  expect(errors).toMatchObject(inputs.map(() => ({ code: "QUORUM_UNREACHABLE", message })));
+});
+
 test("a knock goes where the client library connects, and leaves no listener on the user's signal", async () => {
   const { admin, port, tlsPort } = await primaryWithReplica();
   const { signal } = new AbortController();

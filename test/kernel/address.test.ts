@@ -1,14 +1,17 @@
 /** M5: which server behind an address is a successor, which needs a mandate, and what a probe confirms. */
-import { describe, expect, test } from "vitest";
+import dns from "node:dns";
+
+import { describe, expect, test, vi } from "vitest";
 
 import { VirtualClock } from "../../lab/sim/virtual-clock.ts";
 import { ByAddress } from "../../src/mandate/address.ts";
 import { resolveOptions } from "../../src/options/settings.ts";
-import type { Confirmation } from "../../src/redis/authority.ts";
+import { resolvable } from "../../src/redis/address/name-lookups.ts";
+import type { Confirmation, Refusal } from "../../src/redis/authority.ts";
 import type { Route } from "../../src/redis/connection.ts";
 import type { Link } from "../../src/redis/link.ts";
 import type { Query } from "../../src/redis/reader.ts";
-import type { Head } from "../../src/table/calls.ts";
+import { digestOf, type Head } from "../../src/table/calls.ts";
 import { FIRST, RUN, SECOND } from "./site.ts";
 import { at, LONE } from "./table/server.ts";
 
@@ -19,6 +22,7 @@ const REPLICA = { slave0: "ip=b,state=online,offset=1", repl_backlog_active: "1"
 const BACKLOG = { repl_backlog_active: "1" };
 const RESTARTED = { run_id: "d".repeat(40), master_replid: SECOND };
 const PROMOTED = { master_replid2: SECOND };
+const LOCAL = { key: "127.0.0.1:6379", epoch: 0, needsOwnDate: false };
 const FAILED = { fault: "no route" };
 
 /** A server that `init` has declared, at an address that the client has just reached. */
@@ -26,7 +30,7 @@ function behind(route: Route | undefined, options = {}) {
   const clock = new VirtualClock();
   const settings = resolveOptions({ mode: "single", nodes: ["redis://a"], ...options });
   const world = {
-    head: { dateUs: 0, process: `master_replid:${FIRST}` } as Partial<Head> | undefined,
+    head: { dateUs: 0, process: `master_replid:${FIRST}`, names: {} } as Partial<Head> | undefined,
     reachedAgoMs: 0,
     reply: {} as Confirmation,
     probeMs: 0,
@@ -37,7 +41,7 @@ function behind(route: Route | undefined, options = {}) {
     calls: [] as string[],
   };
   const link = {
-    name: "a:6379",
+    name: "127.0.0.1:6379",
     session: 1,
     dialler: { route },
     server: { connection: { way: { endpoint: { host: "10.0.0.1", port: 6_379 }, ends: "addr=c laddr=s" } } },
@@ -91,12 +95,12 @@ describe("a successor", () => {
   test("is any server once the user has set addressMoveMs, and waits for that on a fast clock", async () => {
     const { source, read } = behind("direct", { addressMoveMs: 915 });
     await read();
-    expect(source.succession).toEqual({ key: "a:6379", epoch: 0, handOverMs: 3_000, contestMs: 3_000 });
+    expect(source.succession).toEqual({ ...LOCAL, handOverMs: 3_000, contestMs: 3_000 });
   });
 
   test("M3: may also be any other server at an address that can move, which is contested for a brief mandate", () => {
     expect([behind("direct").source.succession, behind("fixed").source.succession]).toEqual([
-      { key: "a:6379", epoch: 0, handOverMs: 0, contestMs: expect.closeTo(BRIEF_MS / 0.915) },
+      { ...LOCAL, handOverMs: 0, contestMs: expect.closeTo(BRIEF_MS / 0.915) },
       undefined,
     ]);
   });
@@ -113,6 +117,41 @@ describe("a successor", () => {
     await read(RESTARTED);
     expect(source.succession?.handOverMs).toBe(is ? 7_465 : 0);
   });
+});
+
+describe("M2: a name needs a date of its own", () => {
+  test.each<[string, Route, object, boolean]>([
+    ["redis.example:6379", "direct", {}, true],
+    ["redis.example:6379/3", "direct", { addressMoveMs: 0 }, true],
+    ["10.0.0.1:6379", "forwarded", {}, true],
+    ["fd00::1:6379", "forwarded", {}, true],
+    ["localhost.example:6379", "direct", {}, true],
+    ["10.0.0.1:6379", "fixed", { addressMoveMs: 0 }, false],
+    ["redis.example:6379", "direct", { readOnly: true }, false],
+    ["localhost:6379", "forwarded", {}, false],
+    ["127.0.0.2:6379/1", "forwarded", {}, false],
+    ["::1:6379", "forwarded", {}, false],
+    ["/run/redis:1", "direct", {}, false],
+  ])("if it is %s, on the route %s, with %j: %s", async (name, route, options, needs) => {
+    const { link, source, read } = behind(route, options);
+    link.name = name;
+    await read();
+    expect(source.succession?.needsOwnDate).toBe(needs);
+  });
+
+  test.each([
+    [{}, ["CLIENT"]],
+    [{ [digestOf("10.0.0.1:6379")]: 5 }, []],
+  ])(
+    "unless its route is fixed, which the reading asks for if the head lacks that date (%#)",
+    async (names, calls) => {
+      const { link, world, read } = behind(undefined);
+      link.name = "10.0.0.1:6379";
+      Object.assign(world.head ?? {}, { names });
+      await read();
+      expect(world.calls).toEqual(calls);
+    },
+  );
 });
 
 describe("a mandate", () => {
@@ -261,7 +300,6 @@ describe("a probe", () => {
   test.each<[Fields, Confirmation, Confirmation]>([
     [{}, {}, {}],
     [{}, FAILED, { askedAt: 700, holds: expect.any(Function) }],
-    [{}, { ...FAILED, refusal: "login" as const }, { askedAt: 700, holds: expect.any(Function) }],
     [{}, { ...FAILED, hasMoved: true }, { ...FAILED, hasMoved: true }],
     [REPLICA, {}, {}],
     [REPLICA, FAILED, FAILED],
@@ -295,6 +333,51 @@ describe("a probe", () => {
     await read(REPLICA);
     expect(holds(undefined)).toBe(false);
   });
+
+  test.each<[Refusal, string, boolean]>([
+    ["knock", "# Errorstats\nerrorstat_NOPROTO:count=RISING", true],
+    ["knock", "# Errorstats\nerrorstat_NOPROTO:count=1", false],
+    ["knock", "# Stats", true],
+    ["login", "# Errorstats", true],
+    ["connection", "# Errorstats", true],
+  ])(
+    "whose %s is refused confirms a server without replicas that shows %j: %s",
+    async (refusal, info, is) => {
+      const { world, read, probe } = behind("direct");
+      let count = 0;
+      await read();
+      world.reply = { fault: "WRONGPASS", refusal };
+      world.replies["INFO"] = () => info.replace("RISING", String(++count));
+      const fault = is ? undefined : "its address may lead to another server, and WRONGPASS";
+      expect([(await probe()).fault, [...world.knocks], (await probe()).fault]).toEqual([
+        fault,
+        [false, true],
+        fault,
+      ]);
+    },
+  );
+
+  test.each<[string, string[], Refusal | undefined, boolean]>([
+    ["10.0.0.1:6379", ["10.0.0.2", "10.0.0.1"], undefined, true],
+    ["10.0.0.1:6379", ["10.0.0.2"], undefined, false],
+    ["10.0.0.1:6379", ["10.0.0.2"], "connection", true],
+    ["10.0.0.1:6379", [], undefined, true],
+    ["[fd00::1]:6379", ["fd00::1"], undefined, true],
+    ["[fd00::1]:6379", ["fd00::2"], undefined, false],
+  ])(
+    "that fails confirms the server at %s, if the name has %j (refusal: %s): %s",
+    async (end, addresses, refusal, is) => {
+      const { link, world, read, probe } = behind("direct");
+      const answer = addresses.map((address) => ({ address, family: 4 }));
+      using _ = vi.spyOn(dns, "lookup").mockImplementation((...all) => all.at(-1)(null, answer));
+      link.name = "moving.test:6379";
+      link.server.connection.way.ends = `addr=c:1 laddr=${end}`;
+      await resolvable({ host: "moving.test" }, new AbortController().signal);
+      await read();
+      world.reply = { ...FAILED, refusal };
+      expect((await probe()).fault).toBe(is ? undefined : "its name has another address now, and no route");
+    },
+  );
 
   /** Each INFO shows one more refusal, and a replica that has acknowledged the stream as it was at the last. */
   function refusing(syncs: number) {

@@ -117,10 +117,11 @@ describe("a confirmation", () => {
 
   test("M5: a new connection is one, and its first reading waits for no other", async () => {
     const { clock, link, source, mandate, check } = named();
-    Object.assign(source, { reachedAt: -20, takesMs: 10 });
+    await clock.advance(100);
+    Object.assign(source, { reachedAt: 80, takesMs: 10 });
     await check();
-    expect([mandate.covers(-20), mandate.covers(-19), source.asked]).toEqual([true, false, []]);
-    await clock.advance(5_000);
+    expect([mandate.covers(80), mandate.covers(81), source.asked]).toEqual([true, false, []]);
+    await clock.advance(4_900);
     link.session++;
     expect([await check(), source.asked]).toEqual([undefined, [5_000]]);
   });
@@ -316,12 +317,10 @@ describe("M1: renewals", () => {
 
   test.each([
     ["100 ms before a brief mandate ends", 750, 0, {}, [650, 1_300]],
-    ["earlier by twice the time of the last question", 750, 50, {}, [650, 1_200]],
-    ["no sooner than half a mandate", 750, 200, {}, [650, 1_025, 1_400]],
     ["every 250 ms for a mandate that is no longer", 250, 0, {}, [250, 500, 750, 1_000, 1_250]],
     ["every 250 ms after a denial", 750, 0, DENIED, [650, 900, 1_150, 1_400]],
     ["by the question, if a confirmation counts from later", 750, 0, { askedAt: 9_000 }, [650, 1_300]],
-    ["by the confirmation, if that counts from earlier", 750, 0, { askedAt: 500 }, [650, 1_150, 1_400]],
+    ["by the confirmation, if that counts from earlier", 750, 0, { askedAt: 500 }, [650, 900, 1_150, 1_400]],
   ])("come %s", async (_, lastsMs, takesMs, reply, asked) => {
     const { clock, source, request } = await confirmed({ lastsMs });
     Object.assign(source, { takesMs, reply });
@@ -329,6 +328,25 @@ describe("M1: renewals", () => {
     await clock.advance(1_400);
     expect(source.asked).toEqual(asked);
   });
+
+  test.each([
+    [20, 650],
+    [50, 550],
+    [200, 375],
+  ])(
+    "after questions of %i ms come at the multiples of %i ms, whenever the first was",
+    async (takesMs, periodMs) => {
+      const { clock, source, check, request } = named({ lastsMs: 750 });
+      source.takesMs = takesMs;
+      await clock.advance(123);
+      await check();
+      request();
+      await clock.advance(5_000);
+      const last = Math.floor(5_000 / periodMs);
+      expect(source.asked).toEqual(expect.arrayContaining([(last - 1) * periodMs, last * periodMs]));
+      expect(source.asked.length).toBeLessThanOrEqual(last + 2);
+    },
+  );
 
   test("allow for no slow question before the first", async () => {
     const { clock, source, check, request } = named({ lastsMs: 750 });

@@ -199,7 +199,7 @@ describe("M7: every incarnation is a successor", () => {
       server: 0,
       incarnation: { isOld: false, contestedUntil: 1_500 },
     });
-    expect(youths).toEqual([[SLOT, { past: "new", endsAt: 11_500, longerMs: undefined }, true]]);
+    expect(youths).toEqual([[SLOT, { cause: "new", endsAt: 11_500, longerMs: undefined }, true]]);
     await site.clock.advance(11_498);
     expect([await vote(EXTEND), await vote(EXTEND)]).toMatchObject([
       { incarnation: { isOld: false } },

@@ -37,7 +37,7 @@ test("an incarnation is young for a horizon after its date, and for ever without
   });
   expect(see(9_999)).toMatchObject({
     isYoung: true,
-    quarantine: { past: "new", endsAt: 10_007, longerMs: undefined },
+    quarantine: { cause: "new", endsAt: 10_007, longerMs: undefined },
   });
   expect(see(10_000)).toMatchObject({
     isYoung: false,
@@ -180,7 +180,7 @@ describe("M2: a successor", () => {
     expect(see(1_500, head)).toMatchObject({
       head: { dateUs: at(1_000) },
       incarnation: { name: "one", dateUs: at(3_000), contestedUntil: 3_009 },
-      quarantine: { past: "new", endsAt: 13_007, longerMs: undefined },
+      quarantine: { cause: "new", endsAt: 13_007, longerMs: undefined },
     });
     expect(see(12_999, head).isYoung).toBe(true);
     expect(see(13_000, head).incarnation).toMatchObject({ isOld: true, contestedUntil: undefined });
@@ -198,13 +198,26 @@ describe("M2: a successor", () => {
   test.each([
     [{}, at(-60_000), Infinity, true],
     [{}, 0, 0, false],
-    [{ epoch: 1 }, 0, Infinity, true],
+    [{ needsOwnDate: true }, 0, Infinity, true],
     [{ key: undefined }, at(-11_999), at(-11_999), true],
   ])(
     "with %j, in a table of the date %d without its name, has the date %d",
     (succession, dateUs, is, isYoung) => {
       const table = succeeding(succession).see(0, headOf({ dateUs }));
       expect([table.head?.dateUs, table.isYoung]).toEqual([is, isYoung]);
+    },
+  );
+
+  test.each([
+    [true, { isUsed: true }, "new-name"],
+    [true, { dateUs: 0 }, "new-name"],
+    [true, {}, "new"],
+    [false, { isUsed: true }, "new"],
+  ])(
+    "that needs its own date (%s) in a head with %j waits with the cause %s",
+    (needsOwnDate, head, cause) => {
+      const { see } = succeeding({ needsOwnDate, handOverMs: 0 });
+      expect(see(0, named({ a: at(0) }, head)).quarantine).toMatchObject({ cause, endsAt: 10_007 });
     },
   );
 
@@ -217,13 +230,13 @@ describe("M2: a successor", () => {
     const { see, table } = succeeding({ epoch: 1 });
     const head = named({ a: at(0), b: at(20_000) }, { isUsed: true });
     expect(see(20_000, head).incarnation).toMatchObject({ name: "one 1", isOld: true });
-    expect(succeeding({ epoch: 1 }).see(0, head).quarantine?.past).toBe("failover");
+    expect(succeeding({ epoch: 1 }).see(0, head).quarantine?.cause).toBe("failover");
     table.succession = { key: "b", epoch: 2, handOverMs: 2_000, contestMs: 2_000 };
     expect(see(20_000, head)).toMatchObject({
       incarnation: { name: "one 2", isOld: false },
-      quarantine: { past: "failover", endsAt: 32_007 },
+      quarantine: { cause: "failover", endsAt: 32_007 },
     });
-    expect(see(20_000, named({ b: at(20_000) }, { past: "eviction" })).quarantine?.past).toBe("eviction");
+    expect(see(20_000, named({ b: at(20_000) }, { past: "eviction" })).quarantine?.cause).toBe("eviction");
   });
 
   test("is dated under its name, which only lowers the incarnation's date", () => {

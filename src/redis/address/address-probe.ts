@@ -15,6 +15,7 @@ import {
   SESSION_DONE,
 } from "../connection.ts";
 import type { Confirmation, Refusal } from "../authority.ts";
+import { identityOf } from "../identity.ts";
 import { withRemedy } from "../remedies.ts";
 import { processIdIn } from "../run-id.ts";
 import { MAY_BE_FULL, mayBeFull } from "../session/diagnosis.ts";
@@ -38,7 +39,7 @@ export interface Prober {
   readonly probeIdentity?: string | undefined;
 }
 
-/** The probes of a process whose dial has not begun, by `probeIdentity` and whether they knock. `closing` belongs to the one that dials. */
+/** The probes of a process whose dial has not begun, by their prober or its `probeIdentity`, and whether they knock. `closing` belongs to the one that dials. */
 export type UnsentProbes = Map<string, { readonly finding: Promise<Finding>; readonly closing: AbortSignal }>;
 
 export class AddressProbe {
@@ -76,12 +77,8 @@ export class AddressProbe {
 
   async confirm(runId: string, knocks = false, prober: Prober = this.#prober): Promise<Confirmation> {
     const askedAt = this.#clock.now();
-    const { probeIdentity } = prober;
-    const found = await outside(() =>
-      probeIdentity === undefined
-        ? this.#probe(prober, knocks)
-        : this.#sharedProbe(prober, knocks, `${knocks} ${probeIdentity}`),
-    );
+    const identity = `${knocks} ${prober.probeIdentity ?? identityOf([this, prober])}`;
+    const found = await outside(() => this.#sharedProbe(prober, knocks, identity));
     if ("cause" in found) {
       const fault = `a new connection to its address failed: ${withRemedy(found)}`;
       return { fault, refusal: found.refusal };

@@ -3,7 +3,7 @@
  * if every dial started its own lookup, the process could soon resolve no name at all.
  * Trusted: the kernel relies on this file to lead to the server and database that the user named, with the client's key prefix.
  */
-import dns from "node:dns";
+import dns, { type LookupAddress } from "node:dns";
 import { isIP } from "node:net";
 import { promisify } from "node:util";
 
@@ -29,11 +29,21 @@ const underWay = new Map<string, Lookup>();
 const lateNames = new Set<string>();
 let lastOfLate: Promise<unknown> = Promise.resolve();
 
-/** By name: the addresses of one family in its last answer, if there were several. */
-const manifoldNames = new Map<string, readonly string[]>();
+/** The last answer for each name, oldest first. */
+const answers = new Map<string, readonly LookupAddress[]>();
+/** Bounds the memory of a process that goes through many names. */
+const ANSWERS_MAX = 1_000;
 
+/** Empty unless the name has been resolved. */
+export function addressesOf(host: string | undefined): readonly LookupAddress[] {
+  return answers.get(host ?? "") ?? [];
+}
+
+/** Those of one family, if there are several. */
 export function severalAddressesOf(host: string | undefined): readonly string[] {
-  return manifoldNames.get(host ?? "") ?? [];
+  const all = addressesOf(host);
+  const addresses = new Set(all.flatMap((each) => (each.family === all[0]?.family ? each.address : [])));
+  return addresses.size > 1 ? [...addresses] : [];
 }
 
 /** The host in a node's name, if a resolver decides where it leads. */
@@ -88,11 +98,9 @@ function begun(key: string, host: string, family: 0 | 4 | 6): Lookup {
 
 async function lookUp(host: string, family: 0 | 4 | 6): Promise<void> {
   const answer = [await promisify(dns.lookup)(host, { family, all: true })].flat();
-  const addresses = new Set(
-    answer.flatMap((each) => (each.family === answer[0]?.family ? each.address : [])),
-  );
-  if (addresses.size > 1) manifoldNames.set(host, [...addresses]);
-  else manifoldNames.delete(host);
+  answers.delete(host);
+  answers.set(host, answer);
+  if (answers.size > ANSWERS_MAX) answers.delete(answers.keys().next().value as string);
 }
 
 function unlessAborted(promise: Promise<unknown>, signal: AbortSignal): Promise<unknown> {

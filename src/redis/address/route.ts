@@ -7,6 +7,7 @@ import { isIP } from "node:net";
 import type { Route } from "../connection.ts";
 import type { Link } from "../link.ts";
 import type { Query } from "../reader.ts";
+import { addressesOf, hostIn } from "./name-lookups.ts";
 
 const OWN_CONNECTION: Query<unknown> = {
   name: "CLIENT INFO",
@@ -25,6 +26,18 @@ export async function routeOf(link: Link, serversPort: number): Promise<Route> {
   if (ends === undefined || seen === undefined) return endpoint.port === serversPort ? "direct" : "forwarded";
   if (seen.replaceAll(/\[::ffff:([\d.]+)\]/g, "$1") !== ends) return "forwarded";
   return isIP(endpoint.host) !== 0 || endpoint.host === "localhost" ? "fixed" : "direct";
+}
+
+/** Whether the name's last answer lacks the address of the open connection. False if either is unknown. */
+export function resolvesElsewhere(link: Link): boolean {
+  const connected = /laddr=\[?([^\]]+)\]?:\d+$/.exec(link.server?.connection.way.ends ?? "")?.[1];
+  const addresses = addressesOf(hostIn(link.name)).map(({ address }) => address);
+  return connected !== undefined && addresses.length > 0 && !addresses.includes(connected);
+}
+
+/** Whether it names a host other than this machine. A local port, as of a sidecar or a tunnel, has no meaning for other clients. */
+export function isRemote({ name }: Link): boolean {
+  return /^(?!(?:localhost|127\.[\d.]+|\[?::1\]?):\d)[^/]+:\d+(?:\/\d+)?$/.test(name);
 }
 
 /** False if the server hides its channels. */

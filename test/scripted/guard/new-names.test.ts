@@ -1,0 +1,62 @@
+/** M2: a host name moves to a server that has no quarantine to serve, since it is declared or in use under another name. */
+import { expect, test } from "vitest";
+
+import type { SimServer } from "../../../lab/sim/index.ts";
+import { pairs, range, Scene, story } from "./scene.ts";
+
+/** `name` leads to the first half of the servers until it moves, and `alias` to the second. */
+function behindNames(count: number) {
+  const namesOf = (host: string) => range(count).map((index) => `${host}${index}.test:6379`);
+  const [knows, alias] = [namesOf("name"), { knows: namesOf("alias") }];
+  const scene = new Scene(2 * count, { mode: count === 1 ? "single" : "quorum", knows });
+  const addressed = [...scene.servers];
+  for (const server of scene.servers) server.hasBacklog = false;
+  for (const [index, name] of [...knows, ...alias.knows].entries())
+    scene.simulation.names.set(name, (adapterTo) => ({
+      name,
+      connectionName: "simulated",
+      open: (terms) => adapterTo(addressed[index] as SimServer).open(terms),
+    }));
+  return { scene, alias, move: () => void addressed.copyWithin(0, count) };
+}
+
+story(
+  "a holder's key stays hers after her name has moved to such a server",
+  pairs([1, 3], ["declared", "used"]),
+  async ([count, past]) => {
+    const { scene, alias, move } = behindNames(count);
+    await (past === "used" ? scene.join("other", alias) : scene.declare(alias));
+    const alice = await scene.open("alice");
+    await scene.hold(alice);
+    move();
+    alice.process.stop(60_000);
+    await scene.served(scene.seek(scene.start("bob")));
+  },
+);
+
+test("the first client of a name waits one quarantine and is told why, and later ones don't wait", async () => {
+  const { scene, alias, move } = behindNames(1);
+  await scene.join("other", alias);
+  move();
+  const first = scene.start("first");
+  await scene.pass(9_900);
+  expect(first.locker.nodes()).toMatchObject([
+    {
+      detail: expect.stringContaining("no client has reached it by this name before"),
+      quarantine: { cause: "new-name" },
+    },
+  ]);
+  await scene.pass(200);
+  expect([await scene.locks(first), await scene.locks(scene.start("second"))]).toEqual([true, true]);
+});
+
+test("init under a name lets its clients lock at once, also after init under another", async () => {
+  const { scene, alias, move } = behindNames(1);
+  move();
+  await scene.declare(alias);
+  await scene.declare();
+  expect([await scene.locks(scene.start("a")), await scene.locks(scene.start("b", alias))]).toEqual([
+    true,
+    true,
+  ]);
+});
