@@ -2,7 +2,7 @@
  * M8, T10: every order of a few events around one move of a hash slot, which may be finished, or called off and repaired. With the real Lua,
  * the requests of a half moved slot, and rules.ts. No client remembers the slot's mark, as if each request came from a new process.
  */
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 
 import { Commands } from "../../lab/sim/redis/commands.ts";
 import { Keyspace } from "../../lab/sim/redis/keyspace.ts";
@@ -141,7 +141,11 @@ class World {
     const isOld = at(this.nowMs - (this.setup.quarantineMs ?? QUARANTINE_MS)) >= head.dateUs;
     const [vote] = calls.answersIn(reply, [request], 0, { ...head, isOld });
     if (vote === undefined || vote.reason !== undefined) return undefined;
-    const win = count([vote], LONE, lease && { ...lease, isValid: true, isAdoption: false });
+    const win = count(
+      [vote],
+      LONE,
+      lease && { ...lease, isValid: request.kind === "extend", isAdoption: request.kind === "adopt" },
+    );
     const validUntil = this.nowMs + validityMs(request.ttlMs, LONE);
     return win && { ...request, fence: lease?.fence ?? win.fence, validUntil, stamps: [stampOf(vote)] };
   }
@@ -165,7 +169,7 @@ class World {
     const [lease, ...others] = this.leases;
     if (lease === undefined) return false;
     this.leases = others;
-    const words = [calls.give([{ ...lease, wakes: true }], "", TABLE, lease.validUntil <= this.nowMs)];
+    const words = [calls.give([{ ...lease, wakes: true }], "", TABLE)];
     await this.send(words, (move) => giveApart(move, words, [lease], TABLE));
     return true;
   }
@@ -195,6 +199,8 @@ const EVENTS: Record<string, (world: World) => boolean | Promise<boolean>> = {
   "the move begins": (world) => world.enter("open", "stable"),
   "the table moves": (world) => world.phase === "open" && world.migrate(0, TABLE),
   "the plain key moves": (world) => world.phase === "open" && world.migrate(0, KEY),
+  "both move": (world) =>
+    world.phase === "open" && [TABLE, KEY].map((name) => world.migrate(0, name)).includes(true),
   "both are copied": (world) =>
     world.phase === "open" &&
     world.restores[1] === 0 &&
@@ -232,12 +238,13 @@ async function search(
   return { grants };
 }
 
-const [WRITER, READER] = [
+const [WRITER, LONG_WRITER, READER] = [
   { shape: "x", ttlMs: LONE.horizonMs },
+  { shape: "x", ttlMs: 2 * LONE.horizonMs },
   { shape: "s", ttlMs: LONE.horizonMs },
 ] as const;
 
-test.each([WRITER, READER, { ...WRITER, ttlMs: 2 * LONE.horizonMs }])(
+test.each([WRITER, LONG_WRITER, READER])(
   "no writer gets a held key or an old fence, with %j",
   async (setup) => {
     const { violation, grants } = await search(setup);
@@ -257,11 +264,58 @@ test.each<[string, () => Setup]>([
     () => ({ ...WRITER, quarantineMs: 0, script: without("if quarantine ~= '0' and", "if false and") }),
   ],
   ["an ended entry that stays", () => ({ ...WRITER, script: without("hides_until(other) < now", "true") })],
-  ["a reader's entry that stays", () => ({ ...READER, script: without("place ~= '0' or", "") })],
+  [
+    "a reader's entry that stays",
+    () => ({ ...READER, script: without("entry.place > 0 or entry.relied", "entry.relied") }),
+  ],
   [
     "a late release that leaves its entry",
-    () => ({ ...WRITER, script: without("or find(ARGV[3], ' !', 1, true))", ")") }),
+    () => ({ ...LONG_WRITER, script: without(" or entry.relied < now)", ")") }),
+  ],
+  [
+    "a late release that leaves the usual path",
+    () => ({ ...LONG_WRITER, script: without("if are_own and time then", "if false then") }),
   ],
 ])("one does without %s", async (_, setup) => {
   expect((await search(setup())).violation).toBeDefined();
+});
+
+describe("what T10 leaves open", () => {
+  async function after(...steps: string[]): Promise<World> {
+    const world = new World(LONG_WRITER);
+    await world.tend();
+    for (const step of ["a client locks", ...steps]) expect(await EVENTS[step]?.(world), step).toBe(true);
+    return world;
+  }
+  const WAIT = ["time passes", "time passes"];
+  const RIVAL = ["a client locks", "a repair brings both back"];
+  const undone = () => after("the move begins", "both move", "the move is called off", ...WAIT, ...RIVAL);
+
+  test.each(["confirm", "adopt"] as const)(
+    "a copied entry lets a request to %s win beside a rival",
+    async (kind) => {
+      const world = await undone();
+      const [first, rival] = world.leases as [Lease, Lease];
+      expect(await world.ask({ ...first, kind }, first)).toBeDefined();
+      expect(rival.validUntil).toBeGreaterThan(world.nowMs);
+    },
+  );
+
+  test("no script can refuse that and spare the leases of a primary that has only received another slot", async () => {
+    const [copied, kept] = [await undone(), await after(...WAIT)];
+    kept.restores[0] = 2;
+    const seenIn = ({ data, restores }: World) => [data[0].entries, restores[0]];
+    expect(seenIn(copied)).toEqual(seenIn(kept));
+  });
+
+  test("a release that runs again on its copied entry, within a horizon, frees a rival's key", async () => {
+    const world = await after("the move begins", "both are copied", "the move is called off");
+    const [first] = world.leases as [Lease];
+    for (const step of ["the earliest holder releases", ...RIVAL]) await EVENTS[step]?.(world);
+    const [rival] = world.leases;
+    world.leases = [first];
+    await world.release();
+    expect(rival?.validUntil).toBeGreaterThan(world.nowMs);
+    expect(await world.lock("x")).toBeDefined();
+  });
 });

@@ -29,11 +29,11 @@ local HEAD, MARK, HORIZON = 'holdfast:key:head', 'holdfast:key:mark', 'holdfast:
 local READER, PLACE = 'holdfast:key:reader:', 'holdfast:key:place:'
 local WAITING, LINE = 'holdfast:key:waiting', 'holdfast:key:line:'
 
--- A usual release needs neither the head nor the time.
+-- A usual release needs no head, and the time only in a cluster (T10).
 local is_release = operation == 'give'
 local stored = call('HMGET', TABLE, is_release and '' or HEAD, MARK, WAITING, unpack(KEYS, 2))
 local head, stored_mark = stored[1], stored[2] or '0'
-local time = not is_release and call('TIME')
+local time = (not is_release or find(TABLE, '{', 1, true)) and call('TIME')
 -- A `take` ends with the head that the client knows, and with its process, unless the client checks that itself (T1).
 local known_head, known_process = ARGV[#ARGV - 1], ARGV[#ARGV]
 local info = operation == 'take' and known_process ~= '' and call('INFO', 'replication')

@@ -49,6 +49,10 @@ if values and not stored[3] and not find(ARGV[3], ' !', 1, true) then
     are_own = are_own
       and values[at - 1] == holder
       and find(stored[at + 2] or '', holder .. ending, 1, true) == 1
+    if are_own and time then
+      local first, relied = string.match(stored[at + 2], '\n%S+ 0 %S+ %d+ (%d+) %S+ (%d*)')
+      are_own = relied ~= '' and first + relied >= time[1] * 1e6 + time[2]
+    end
   end
   if are_own then
     call('DEL', unpack(KEYS, 2))

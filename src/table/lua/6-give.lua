@@ -3,15 +3,9 @@
 if is_release then
   local fence, keeper, from, wakes = ARGV[2] + 0, match(ARGV[3], '^(%S+) (%S+) (%d)')
   local freed, told, is_changed = {}, {}, false
-  local function read_time()
-    time = time or call('TIME')
-    now = time[1] * 1e6 + time[2]
-  end
-  -- An entry that may be a copy only ends, and the next client decides when it goes (T10).
-  local function stays(key, field)
-    read_time()
-    local entry = read_entry(key, field)
-    if copied_by(entry) then
+  -- An entry that may hide a later holder's only ends, and the next client decides when it goes (T10).
+  local function stays(entry)
+    if (find(ARGV[3], ' !', 1, true) or entry.place > 0 or entry.relied < now) and copied_by(entry) then
       entry.ends, entry.relied = math.min(entry.ends, now - 1), 0
       write_entry(entry)
       return true
@@ -26,8 +20,8 @@ if is_release then
     if entrys_holder == holder then
       value = false
       if entrys_keeper == keeper or entrys_keeper == from then
-        local is_doubted = find(TABLE, '{', 1, true) and (place ~= '0' or find(ARGV[3], ' !', 1, true))
-        value = not (is_doubted and stays(key, field)) and drop(key, field, holder, place + 0)
+        -- Only a cluster has read the time. A writer's plain key goes in any case, or it would outlast the entry.
+        value = now and stays(read_entry(key, field)) and holder or drop(key, field, holder, place + 0)
         is_changed = true
       end
     end
@@ -45,7 +39,8 @@ if is_release then
   end
   raise(max(mark + 1, fence))
   if waiting and wakes == '1' then
-    read_time()
+    time = time or call('TIME')
+    now = time[1] * 1e6 + time[2]
     for at = 2, #KEYS do
       told[#told + 1] = not get(KEYS[at]) and wake(KEYS[at]) and KEYS[at] or nil
     end

@@ -140,7 +140,7 @@ export class Server {
     return this.take(...given).reason ?? "granted";
   }
 
-  give(...given: (Partial<calls.Release> & { key?: string; mayHaveEnded?: boolean })[]): unknown {
+  give(...given: (Partial<calls.Release> & { key?: string })[]): unknown {
     const releases = (given.length > 0 ? given : [{}]).map(({ key = "k", keeper = "-", ...rest }) => ({
       keys: [key],
       holder: "alice",
@@ -150,7 +150,7 @@ export class Server {
       wakes: true,
       ...rest,
     }));
-    const words = calls.give(releases as [calls.Release], "", this.table, given[0]?.mayHaveEnded);
+    const words = calls.give(releases as [calls.Release], "", this.table);
     return this.run(...words.list) || [];
   }
 

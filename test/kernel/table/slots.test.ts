@@ -139,29 +139,53 @@ describe("T10: after keys were restored", () => {
     expect([server.verdict(BOB), server.rest]).toEqual(["granted", ["k"]]);
   });
 
-  test("a writer's release in time frees the key, without a look at the count", () => {
-    for (const keys of [["k"], ["k", "gone"]]) {
-      const server = restored({}, 500);
+  // A missing key takes the release off the usual path.
+  describe.each([[["k"]], [["k", "gone"]]])("a writer's release of %j", (keys) => {
+    const LONG = { ttlMs: 60_000 };
+
+    test("frees the key while its holder relies on it, without a look at the count", () => {
+      const server = restored(LONG, 10_000);
       server.give({ keys });
       expect([server.rest, server.plain()]).toEqual([[], NO_PLAIN_KEY]);
-    }
+    });
+
+    test("only ends its entry after that, and deletes its plain key", () => {
+      const server = restored(LONG, 10_000.001);
+      server.give({ keys, fence: at(0) });
+      expect(server.entry()).toMatchObject({ endsUs: at(10_000), reliedUs: 0 });
+      expect([server.plain(), server.mark]).toEqual([NO_PLAIN_KEY, at(0)]);
+      expect([server.to(20_000).verdict(BOB), server.to(20_001).verdict(BOB)]).toEqual(["held", "granted"]);
+    });
+
+    test("leaves the entry of a kept lock, on which nobody relies", () => {
+      const server = restored(LONG, 100);
+      server.take({ ...EXTEND, kind: "keep" });
+      server.give({ keys });
+      expect(server.verdict(BOB)).toBe("held");
+    });
+
+    test("moves no earlier end", () => {
+      const server = restored();
+      server.give({ keys });
+      expect(server.entry()?.endsUs).toBe(at(1_000));
+    });
+
+    test("frees the key at any time if nothing was restored", () => {
+      const server = Object.assign(restored(LONG, 20_000), { statistics: "" });
+      server.give({ keys });
+      expect([server.rest, server.plain()]).toEqual([[], NO_PLAIN_KEY]);
+    });
   });
 
-  test("a writer's late release only ends its entry", () => {
-    const server = restored({}, 500);
-    server.give({ mayHaveEnded: true, fence: at(0) });
-    expect(server.entry()).toMatchObject({ endsUs: at(499.999), reliedUs: 0 });
-    expect([server.plain(), server.mark]).toEqual([["alice", 500], at(0)]);
-    expect([server.to(10_500).verdict(BOB), server.to(10_501).verdict(BOB)]).toEqual(["held", "granted"]);
+  test("a release in time stays on the usual path, and reads the time only in a cluster", () => {
+    const commandsOf = (server: Server) => (restored({}, 1_000, server).give(), server.commands);
+    expect([commandsOf(slot()), commandsOf(new Server())]).toEqual([
+      ["HMGET", "TIME", "MGET", "DEL", "HSET", "HDEL"],
+      ["HMGET", "MGET", "DEL", "HSET", "HDEL"],
+    ]);
   });
 
-  test("and moves no earlier end", () => {
-    const server = restored();
-    server.give({ mayHaveEnded: true });
-    expect(server.entry()?.endsUs).toBe(at(1_000));
-  });
-
-  test("so does a reader's release at any time", () => {
+  test("a reader's release only ends its entry, at any time", () => {
     const server = restored(READER, 500);
     server.give();
     expect([server.plain()[0], server.take(BOB).remainingMs]).toEqual([READERS, 10_000]);
