@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 
 import type { SimServer } from "../../../lab/sim/index.ts";
+import { MANDATE_MS } from "../../../src/rules.ts";
 import { type Options, pairs, range, Scene, story, ttl } from "./scene.ts";
 
 /** Each of the first `count` servers has a name, which can move to one of the others. */
@@ -9,12 +10,13 @@ function behindNames(count: number, options: Options = {}) {
   const knows = range(count).map((index) => `name${index}`);
   const scene = new Scene(2 * count, { mode: count === 1 ? "single" : "quorum", knows, ...options });
   const addressed = scene.servers.slice(0, count);
+  const opened: string[] = [];
   for (const server of scene.servers) server.hasBacklog = false;
   for (const [index, name] of knows.entries())
     scene.simulation.names.set(name, (adapterTo) => ({
       name,
       connectionName: "simulated",
-      open: (terms) => adapterTo(addressed[index] as SimServer).open(terms),
+      open: (terms) => (opened.push(name), adapterTo(addressed[index] as SimServer).open(terms)),
     }));
   const fresh = scene.servers.slice(count);
   return {
@@ -23,22 +25,27 @@ function behindNames(count: number, options: Options = {}) {
     fresh,
     move: () => void addressed.splice(0, count, ...fresh),
     addressed,
+    opened,
   };
 }
 
+// The name moves just after a probe. If the next one hangs, only the end of the mandate stops the holder.
 story(
-  "a holder extends on the old servers for as long as she can, and then stands still",
-  pairs([1, 3], range(8, 100)),
-  async ([count, ms]) => {
-    const { scene, move } = behindNames(count);
+  "a holder extends on the old servers for as long as she can, and is then cut off",
+  pairs([1, 3], [false, true]),
+  async ([count, hangs]) => {
+    const { scene, move, fresh, opened } = behindNames(count, { connectTimeoutMs: 2 * MANDATE_MS });
     const alice = await scene.open("alice");
     scene.cling(alice, await scene.take(alice));
-    await scene.pass(2_000 + ms);
+    await scene.pass(2_000);
+    for (opened.length = 0; opened.length < count;) await scene.pass(1);
+    if (hangs) scene.cut("alice", ...fresh);
     move();
     const seeking = scene.seek(scene.start("bob"));
     const session = () => alice.locker.nodes().filter(({ state }) => state === "admitted").length;
-    while (session() === count) await scene.pass(1);
-    alice.process.stop(60_000);
+    for (let ms = 0; ms < MANDATE_MS && session() === count; ms += 10) await scene.pass(10);
+    // A stopped process has the time at which it resumes, so its lease would seem to have ended.
+    scene.isolate("alice");
     await scene.served(seeking);
   },
 );

@@ -29,7 +29,7 @@ story(
     const alice = await scene.open("alice");
     await scene.hold(alice);
     move();
-    alice.process.stop(60_000);
+    scene.isolate("alice");
     await scene.served(scene.seek(scene.start("bob")));
   },
 );
