@@ -15,6 +15,8 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
     "an expired lock leaves its fence out of the mark",
     "an expired lock raises a mark that is ahead",
   ],
+  "4-entries.lua:copied_by": ["a restored entry hides a holder", "an entry that is about to end"],
+  "6-give.lua:stays": ["a late release frees a hidden holder's key", "whose release arrives late"],
   "6-give.lua": ["a release leaves its fence out of the mark", "a reader releases after the clock went back"],
   "7-take.lua:new_entry": ["a lock ends before its ttl", "readers and writers take turns"],
   "7-take.lua:has_expired": ["a held lock is removed", "readers and writers take turns"],
@@ -59,6 +61,14 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
   // Mandates (M1 to M3)
   "Mandate.covers": ["a mandate never ends", "behind Sentinel, a holder with a slow clock"],
   "Mandate.beforeRequest": ["a request needs no mandate", "behind Sentinel, a holder with a slow clock"],
+  "Mandate.untilReply": [
+    "a new lock counts although its mandate ended before the reply",
+    "behind Sentinel, a request reaches the old primary once the lock has expired there",
+  ],
+  "Mandate.obtain": [
+    "a vote counts although its mandate was denied",
+    "behind Sentinel, a process that has long been idle",
+  ],
   "RedisVoter.#tellUnderMandate": [
     "a vote counts without a mandate",
     "behind Sentinel, a process that has long been idle",
@@ -86,6 +96,15 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
   briefMandateMs: ["a brief mandate never ends", "a holder extends on the old servers"],
   "ByAddress.lastsMs": ["a name that can move needs no brief mandate", "a holder extends on the old servers"],
   "ByAddress.succession": ["a new primary waits for no address", "a DNS cache leads the holder"],
+  "ByAddress.#isSuccessor": ["a hidden promotion passes for a restart", "shows one ID and no promotion"],
+  "ByAddress.#leavesSuccessor": [
+    "a promoted replica that has restarted passes for the old primary",
+    "only a process that saw the old one's replica",
+  ],
+  "ByAddress.#mayHaveReplicas": [
+    "a failed probe confirms a server that has had a replica",
+    "a first replica comes, takes over and is forgotten",
+  ],
   "ByAddress.#pastAfter": [
     "a freed backlog hides a failover",
     "a first replica comes, takes over and is forgotten",
@@ -112,6 +131,14 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
   "SlotTables.#date": [
     "a slot is dated before every primary names its server",
     "hears of an election long before",
+  ],
+  "SlotMarks.isRolledBack": [
+    "an older table of a slot goes unnoticed",
+    "an older table returns on a primary",
+  ],
+  "PrimaryVoter.answersIn": [
+    "a slot votes before its quarantine has ended",
+    "in a cluster, a holder with a slow clock",
   ],
   "PrimaryVoter.#quarantineOf": [
     "a slot's quarantine ignores the old primary's mandate",
