@@ -15,6 +15,15 @@ function replicate({ simulation: { clock } }: Scene, primary: SimServer, replica
   return replicas;
 }
 
+/** For 3 s, Alice's new connections still reach the old primary. Only a successor's quarantine outlasts that. */
+async function serveWhileStale({ scene, stale }: ReturnType<typeof behindAddress>, bob: Client) {
+  stale.add("alice");
+  const seeking = scene.seek(bob);
+  await scene.pass(3_000);
+  stale.clear();
+  await scene.served(seeking);
+}
+
 test("the new primary has restarted, and only a process that saw the old one's replica knows of a failover", async () => {
   const deployment = behindAddress(ttl(1_000));
   const { scene, old, next } = deployment;
@@ -26,7 +35,7 @@ test("the new primary has restarted, and only a process that saw the old one's r
   scene.cut("alice", next);
   failOverAndRestart(deployment);
   bob.disconnect(old.name);
-  await scene.served(scene.seek(bob));
+  await serveWhileStale(deployment, bob);
 });
 
 story("a service that shows one ID and no promotion fails over", ["run_id", "master_replid"], async (id) => {
@@ -38,21 +47,17 @@ story("a service that shows one ID and no promotion fails over", ["run_id", "mas
   await scene.pass(10);
   scene.cut("alice", next);
   failOver(deployment);
-  await scene.served(scene.seek(scene.start("bob")));
+  await serveWhileStale(deployment, scene.start("bob"));
 });
 
 test("a DNS cache leads the holder to the old primary for all of addressMoveMs", async () => {
   const deployment = behindAddress({ ...ttl(1_000), addressMoveMs: 3_000 });
-  const { scene, next, stale } = deployment;
+  const { scene, next } = deployment;
   const alice = await scene.open("alice");
   scene.cling(alice, await scene.take(alice));
-  stale.add("alice");
   scene.cut("alice", next);
   failOver(deployment);
-  const seeking = scene.seek(scene.start("bob"));
-  await scene.pass(3_000);
-  stale.clear();
-  await scene.served(seeking);
+  await serveWhileStale(deployment, scene.start("bob"));
 });
 
 /** A server without replicas gets one, which replaces it. Afterwards it frees its backlog, and shows no sign of that. */

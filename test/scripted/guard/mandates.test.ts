@@ -60,17 +60,18 @@ for (const [where, deploy] of Object.entries(DEPLOYMENTS)) {
     deploy === inCluster ? ["slow"] : [],
   );
 
-  // A new lock needs a mandate until its reply. With `redlockClients`, an expired lock leaves no end behind that would refuse it.
+  // A new lock needs a mandate until its reply. The request's own reckoning spares the entry (C8), so another client removes that.
   test(`${where}, a request reaches the old primary once the lock has expired there, and its holder has moved on`, async () => {
-    const deployment = deploy({ ...ttl(6_000), nodeTimeoutMs: 5_500, redlockClients: true });
+    const deployment = deploy({ ...ttl(6_000), nodeTimeoutMs: 5_500 });
     const { scene, old, next, informed } = deployment;
     await scene.declare();
     const bob = await scene.join("bob", { connectTimeoutMs: 100 });
+    const tool = await scene.join("tool", { restartGuard: "trust" });
     const lease = await scene.hold(scene.start("alice"));
     await scene.pass(1_500);
     await scene.locks(bob);
     await scene.pass(10);
-    scene.cut("bob", ...informed);
+    for (const name of ["bob", "tool"]) scene.cut(name, ...informed);
     const requests = scene.simulation.network.path("bob", old.name);
     requests.cut();
     const seeking = scene.seek(bob, { waitMs: 0, minValidityMs: 100 });
@@ -78,6 +79,8 @@ for (const [where, deploy] of Object.entries(DEPLOYMENTS)) {
     failOver(deployment);
     scene.cut("alice", old);
     await scene.pass(4_600);
+    expect(await scene.locks(tool, 100, KEY), "the lock has expired on the old primary").toBe(true);
+    await scene.pass(10);
     requests.heal();
     await scene.run(seeking);
     expect(lease.isHeld(), "the lease outlives the failover").toBe(true);
