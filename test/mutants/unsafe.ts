@@ -67,7 +67,7 @@ export const UNSAFE: Readonly<Record<string, readonly [bug: string, script: stri
   ],
   "Mandate.obtain": [
     "a vote counts although its mandate was denied",
-    "behind Sentinel, a process that has long been idle",
+    "a process that was idle during the move",
   ],
   "RedisVoter.#tellUnderMandate": [
     "a vote counts without a mandate",
