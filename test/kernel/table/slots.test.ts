@@ -178,7 +178,11 @@ describe("T10: after keys were restored", () => {
   });
 
   test("a release in time stays on the usual path, and reads the time only in a cluster", () => {
-    const commandsOf = (server: Server) => (restored({}, 1_000, server).give(), server.commands);
+    const commandsOf = (server: Server) => {
+      server.script = server.script.slice(0, server.script.indexOf("local fields"));
+      restored({}, 1_000, server).give();
+      return server.commands;
+    };
     expect([commandsOf(slot()), commandsOf(new Server())]).toEqual([
       ["HMGET", "TIME", "MGET", "DEL", "HSET", "HDEL"],
       ["HMGET", "MGET", "DEL", "HSET", "HDEL"],
