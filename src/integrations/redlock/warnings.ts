@@ -14,10 +14,9 @@ export function warnOf(topic: string, message: string): void {
 
 /** Redlock ignores the locker's options unless they are inside the setting `holdfast`. */
 export function withFacadeNames(message: string): string {
-  return respelled(message, (option, value) => {
-    if (option === "waitMs") return "last retry";
-    return value === undefined ? `holdfast.${option}` : `holdfast: { ${option}: ${value} }`;
-  });
+  return respelled(message.replace("a positive waitMs", "its last retry"), (option, value) =>
+    value === undefined ? `holdfast.${option}` : `holdfast: { ${option}: ${value} }`,
+  );
 }
 
 export function warnOfSharedServers(clients: readonly RedlockClient[]): void {
