@@ -129,6 +129,38 @@ local function join_readers(key)
 end
 `;
 
+/*
+ * Both builds wait in the line of 0.8.0. A line is only a hint, so its keys aren't declared, and each command may fail.
+ * A score is the time since which a client waits. Its lowest bit marks a reader, and the next five are a reservation's length in 32 ms.
+ */
+const TURNS = `
+local function line_of(key)
+  return (string.gsub(key.record, 'fence$', 'line'))
+end
+
+local function is_reservation(value)
+  return find(value or '', '^[^#]*#[^#.]*%+%d*$')
+end
+
+local function join_line(key, id, since, is_shared)
+  if tonumber(try('ZADD', line_of(key), digits(since - since % 64 + (is_shared and 9 or 8)), id)) then
+    try('PEXPIRE', line_of(key), '60000')
+    try('SET', (string.gsub(KEYS[count + 2], 'node', 'waiting')), '1', 'PX', '60000')
+  end
+end
+
+-- Only the names of 0.8.0's waiters end with a plus.
+local function hand_on(key)
+  for _, waiter in ipairs(try('ZRANGE', line_of(key), 0, 99)) do
+    if find(waiter, '%+$') and try('ZREM', line_of(key), waiter) == 1 then
+      if (tonumber(try('PUBLISH', 'holdfast:wake:' .. waiter, key.name)) or 0) > 0 then
+        return try('SET', key.name, waiter, 'NX', 'PX', '128')
+      end
+    end
+  end
+end
+`;
+
 const READ = `
 -- An entry as the table would have it. No adoption names its keeper.
 local function entry_of(holder, place, ends)
@@ -151,7 +183,7 @@ if operation == 'read' then
       about[#about + 1] = entry_of(key.value, 0, key.ends)
     end
     -- The entries say the rest. The other value is a reservation for a waiter.
-    if key.ends or find(key.value or '', '^[^#]*#[^#.]*%+%d*$') then
+    if key.ends or is_reservation(key.value) then
       about[1], about[2] = false, 0
     end
   end
@@ -177,6 +209,9 @@ if operation ~= 'take' then
       key.ends = nil
     end
     raise_record(key, operation == 'give' and words[2] + 0 or 0)
+    if operation == 'give' and find(words[3], '^%S+ %S+ 1') and key.value and not text_of(name) then
+      hand_on(key)
+    end
     -- A revocation has no fence, but its entry does.
     for _, field in ipairs(operation == 'revoke' and { name, 'holdfast:key:reader:' .. words[2] .. '\\n' .. name } or {}) do
       local first, bound, fence = match(call('HGET', TABLE, field) or '', '\\n! %d+ %S+ %d+ (%d+) %S+ %S+ (%S+) (%S+)')
@@ -189,7 +224,7 @@ end
 `;
 
 const TAKE = `
-local kind, shape, quarantine, horizon, lead = match(words[5], '^(%a+) (%a+) (%d+) (%d*) (%d+)')
+local kind, shape, quarantine, horizon, lead, id = match(words[5], '^(%a+) (%a+) (%d+) (%d*) (%d+) %d (%S*)')
 local head, mark = unpack(call('HMGET', TABLE, 'holdfast:key:head', MARK))
 if not head or (words[4] ~= '' and now > words[4] + 0) then
   return { table_script(names, words), 0 }
@@ -216,6 +251,11 @@ for at, key in ipairs(keys) do
     call('DEL', key.name)
     key.ends, key.value = nil, false
     write_record(key, ends * 1000)
+  end
+  -- 0.8.0 has reserved the key for this client, with or without its score.
+  if key.value == id or match(key.value or '', '^(.+)' .. string.rep('%d', 16) .. '$') == id then
+    call('DEL', key.name)
+    key.value = false
   end
   key.lease_fence = max(key.lease_fence or 0, kind == 'lock' and 0 or words[from + 2] + 0)
   key.is_wanted_whole = key.is_wanted_whole or not find(letter, '[sr]')
@@ -265,11 +305,18 @@ for name, key in pairs(by_name) do
   elseif entry and lead == '0' then
     raise_record(key, max(reply[1], reply[2] + 1))
   end
+  if entry and kind == 'lock' and stride > 1 then
+    try('ZREM', line_of(key), id)
+  end
 end
 for at = 5, #reply, 5 do
   local key = reply[at + 1] == 'foreign' and keys[reply[at] * #shape + reply[at + 4] + 1]
   if key and key.ends then
     reply[at + 2], reply[at + 3] = key.value == OLD_READERS and READERS or key.value, key.ends - now_ms + 1
+  end
+  local since = key and stride > 1 and kind == 'lock' and match(words[7 + reply[at] * stride], '^(%d+) ')
+  if since and (key.ends or is_reservation(key.value)) then
+    join_line(key, id, since + 0, find(shape, '^s', reply[at + 4] + 1))
   end
 end
 keep_ledger()
@@ -288,7 +335,7 @@ export function withBridge(tableScript: string): string {
 ${tableScript}
 end
 if ARGV[1] ~= '${BRIDGE}' then return table_script(KEYS, ARGV) end
-${compact(RECORD_HORIZON + KEYS_OF_BOTH + READ + RELEASE + TAKE)}`;
+${compact(RECORD_HORIZON + KEYS_OF_BOTH + TURNS + READ + RELEASE + TAKE)}`;
 }
 
 /**

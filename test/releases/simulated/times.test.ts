@@ -10,10 +10,9 @@ const SIZES = [1, 3];
 
 /** Half the polling interval of a waiter that gets no notice. */
 const NOTIFIED_MS = 125;
-const POLLED_MS = 750;
 const ROUNDS = 5;
 
-test.each(SIZES)("each build notifies its waiters, and the other's poll, on %i servers", async (nodes) => {
+test.each(SIZES)("each build notifies the waiters of both, on %i servers", async (nodes) => {
   const { simulation, start } = fleetOf("hand-over", nodes);
   await simulation.run(start("operator", {}).locker.init());
   const waiters = BUILDS.map((build) => start(`${build} waiter`, PATIENT));
@@ -22,20 +21,19 @@ test.each(SIZES)("each build notifies its waiters, and the other's poll, on %i s
       const delays: number[] = [];
       for (let round = 0; round < ROUNDS; round++) delays.push(await handOverMs(simulation, holder, waiter));
       const median = delays.toSorted((a, b) => a - b)[Math.floor(ROUNDS / 2)];
-      expect(median, `from ${holder.name} to ${waiter.name}`).toBeLessThan(
-        isOneBuild(holder, waiter) ? NOTIFIED_MS : POLLED_MS,
-      );
+      expect(median, `from ${holder.name} to ${waiter.name}`).toBeLessThan(NOTIFIED_MS);
     }
 });
 
-const isOneBuild = (one: Client, other: Client) => one.name.split(" ")[0] === other.name.split(" ")[0];
+const isReleased = ({ name }: Client) => name.startsWith("released");
 
 async function handOverMs(simulation: Simulation, holder: Client, waiter: Client): Promise<number> {
   const lease = await simulation.run(holder.locker.acquire("job", { autoExtend: true }));
   const waiting = waiter.locker.acquire("job");
   await simulation.pass(1_000);
   await simulation.run(lease.extend());
-  expect(lease.waiters).toBe(Number(isOneBuild(holder, waiter)));
+  // Only the release's line has the waiters of both builds.
+  expect(lease.waiters).toBe(Number(isReleased(holder) || !isReleased(waiter)));
   const before = simulation.clock.now();
   const released = lease.release();
   const next = await simulation.run(waiting);
@@ -43,6 +41,29 @@ async function handOverMs(simulation: Simulation, holder: Client, waiter: Client
   await simulation.run(Promise.all([released, next.release()]));
   return took;
 }
+
+const HOLD_MS = 100;
+
+test.each([
+  [1, ["released", "released", "today"]],
+  [3, ["released", "today", "today"]],
+] as const)("on %i servers, %j take turns at a key that is never free", async (nodes, builds) => {
+  const { simulation, start } = fleetOf("turns", nodes);
+  await simulation.run(start("released operator", {}).locker.init());
+  await simulation.run(start("operator", {}).locker.init({ force: true }));
+  const waitsMs: number[] = [];
+  const work = async ({ locker, process }: Client) => {
+    for (let turn = 0; turn < 12; turn++) {
+      const asked = simulation.clock.now();
+      await locker.using("job", PATIENT, async () => {
+        waitsMs.push(simulation.clock.now() - asked);
+        await process.sleep(HOLD_MS);
+      });
+    }
+  };
+  await simulation.run(Promise.all(builds.map((build, at) => work(start(`${build} ${at}`, {})))));
+  expect(Math.max(...waitsMs)).toBeLessThan(7 * HOLD_MS);
+});
 
 /** Long enough for a client to drop records, which would raise the floor to the wrong time and block all keys. */
 const WORK_MS = 150_000;
