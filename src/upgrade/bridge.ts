@@ -32,6 +32,8 @@ export class Bridge extends Link {
   /** The longest time for which this client relies on a round; 0 without a guard. */
   #recordedMs = 0;
   #until: Instant = -Infinity;
+  /** At the last reading. A client that is quiet or frozen makes none, and must not take that for the end of 0.8.0. */
+  #wasInUse = false;
   #markerName = "";
   #marker: stored.Marker | undefined;
   /** Since when the server has lost no lock of 0.8.0. */
@@ -52,7 +54,7 @@ export class Bridge extends Link {
   }
 
   get isInUse(): boolean {
-    return this.#clock.coarseNow() < this.#until;
+    return this.#wasInUse || this.#clock.coarseNow() < this.#until;
   }
 
   /** Call for a lock of 0.8.0. Returns whether the calls so far have not taken the bridge. */
@@ -63,7 +65,7 @@ export class Bridge extends Link {
   }
 
   override run(command: readonly Words[], now: Instant, answered: AnsweredAt, failed: Failed): void {
-    const bridged = now < this.#until ? bridgedCall(command, this.#recordedMs) : undefined;
+    const bridged = this.#wasInUse || now < this.#until ? bridgedCall(command, this.#recordedMs) : undefined;
     if (bridged === undefined) return super.run(command, now, answered, failed);
     const unwrap: AnsweredAt = (both, at) => {
       const [reply, joinedMs] = Array.isArray(both) ? (both as unknown[]) : [both];
@@ -98,11 +100,13 @@ export class Bridge extends Link {
     const [text, clients] = traces ?? [];
     const marker = (this.#marker = stored.parseMarker(text ?? "", nowUs));
     this.#intactSinceUs = Infinity;
+    this.#wasInUse = this.#clock.coarseNow() < this.#until;
     if (marker === undefined) return false;
     const notes = stored.notesIn(clients ?? "");
     const agoMs = (nowUs - Math.max(marker.writtenUs, ...notes.map(({ atUs }) => atUs))) / 1_000;
     this.meet(IN_USE_MS - Math.max(0, Math.min(agoMs, sinceFirstTableMs(head, nowUs))));
-    if (!this.isInUse) return false;
+    this.#wasInUse = this.isInUse;
+    if (!this.#wasInUse) return false;
     const recent = notes.filter(({ ms, atUs }) => nowUs < atUs + 1_000 * (ms + HORIZON_LASTS_MS));
     const longestMs = Math.max(marker.longestMs, marker.horizonMs, ...recent.map(({ ms }) => ms));
     this.#noteHorizon(longestMs, head?.isUsed === true ? nowUs : 0);

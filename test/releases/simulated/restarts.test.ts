@@ -122,6 +122,7 @@ describe.each(SIZES)("on %i servers", (nodes) => {
     released.process.stop(1e9);
     await simulation.pass(3_700_000);
     const later = start("today, later", {});
+    await simulation.run(today.locker.ready());
     for (const client of [today, later]) expect(await pays(fleet, client)).toBe(false);
 
     expect(await simulation.run(today.locker.inspect("crashed"))).toMatchObject({ state: "free" });
@@ -163,4 +164,16 @@ test.each(
   const fences: number[] = [];
   for (let turn = 0; turn < 60; turn++) fences.push(await lockOnce(fleet, clients[turn % 2] as Client));
   expect(fences).toEqual([...new Set(fences)].toSorted((a, b) => a - b));
+});
+
+test("fences rise to a client that has been idle for over an hour beside the release (U2)", async () => {
+  const fleet = fleetOf("idle", 3);
+  for (const server of fleet.servers.slice(1)) server.stepClock(80);
+  const [released, today] = [fleet.start("released", {}), fleet.start("today", {})];
+  for (const client of [released, today]) await lockOnce(fleet, client);
+  await fleet.simulation.pass(1_900_000);
+  await lockOnce(fleet, released);
+  await fleet.simulation.pass(1_900_000);
+  const fence = await lockOnce(fleet, released);
+  expect(await lockOnce(fleet, today)).toBeGreaterThan(fence);
 });
