@@ -159,6 +159,21 @@ describe("U1, U2, U5 and U6", () => {
     expect(adoptsFromDisk(real, markers)).toEqual([true, false, false, false]);
     expect(adoptsFromDisk(without(" or not is_vouched"), markers)).toEqual([true, true, true, true]);
   });
+
+  test("U6: under another replication ID, only from a process that has stayed a primary", () => {
+    const marker = markerOf(START_US - 1, 0, "def").replace(/run:([^|]*)\|\|/, "a1:$1|0/0/0/-|");
+    const intact = `run_id:a1 master_replid2:${"0".repeat(40)} cmdstat_info:calls=1`;
+    const others = [
+      intact.replace("a1", "b2"),
+      intact.replace(":0", ":1"),
+      intact.replace("cmdstat_info", ""),
+      ...["replicaof", "slaveof", "failover", "config|resetstat", "config"].map(
+        (command) => `${intact} cmdstat_${command}:calls=1,usec=9`,
+      ),
+    ];
+    const adopts = (info: string) => adoptsFromDisk(without("try('INFO', 'all')", `'${info}'`), [marker])[0];
+    expect([intact, ...others].filter(adopts)).toEqual([intact]);
+  });
 });
 
 describe("U3 and U4", () => {

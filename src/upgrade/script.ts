@@ -223,6 +223,27 @@ if operation ~= 'take' then
 end
 `;
 
+/** U6. A backup or a first replica changes the replication ID. A marker also has the run ID and C12's counts, in this form. */
+const LINEAGE = `
+local function has_stayed_primary()
+  local run_id, counts = match(marker, '^1|[^|]*|(%x+):[^|]*|([^|]+)|')
+  local info = run_id and try('INFO', 'all')
+  if type(info) ~= 'string' or not find(info, 'run_id:' .. run_id) or not find(info, 'cmdstat_info:') then
+    return false
+  end
+  local is_cluster, found = find(info, '_mode:cluster'), {}
+  local commands = is_cluster and 'cluster|failover cluster|replicate cluster|reset' or 'replicaof slaveof failover'
+  for command in string.gmatch(commands, '%S+') do
+    found[#found + 1] = match(info, 'cmdstat_' .. command .. ':calls=(%d+)') or '0'
+  end
+  local resets = match(info, 'cmdstat_config|resetstat:(calls=%d+,usec=%d+)')
+  found[4] = resets or (not is_cluster and match(info, 'cmdstat_config:(calls=%d+,usec=%d+)')) or '-'
+  local about = is_cluster and try('CLUSTER', 'INFO')
+  found[5] = type(about) == 'string' and (match(about, 'auth%-req_sent:(%d+)') or '0') or nil
+  return counts == table.concat(found, '/') and find(info, 'master_replid2:' .. string.rep('0', 40))
+end
+`;
+
 const TAKE = `
 local kind, shape, quarantine, horizon, lead, id = match(words[5], '^(%a+) (%a+) (%d+) (%d*) (%d+) %d (%S*)')
 local head, mark = unpack(call('HMGET', TABLE, 'holdfast:key:head', MARK))
@@ -262,7 +283,7 @@ for at, key in ipairs(keys) do
   -- U6
   if find(letter, '[tr]') then
     local proposal = tonumber(match(words[from + 1], '@(%d+)$'))
-    local is_vouched = not proposal or horizon == '' or (is_current and admitted + 0 < proposal)
+    local is_vouched = not proposal or horizon == '' or (process and admitted + 0 < proposal and (is_current or has_stayed_primary()))
     key.is_barred = key.is_barred or not is_vouched or (letter == 'r' and end_of_reader(key, holder) < now_ms)
     key.adopted = key.adopted or ((letter == 'r' or key.value == holder) and holder)
   end
@@ -335,7 +356,7 @@ export function withBridge(tableScript: string): string {
 ${tableScript}
 end
 if ARGV[1] ~= '${BRIDGE}' then return table_script(KEYS, ARGV) end
-${compact(RECORD_HORIZON + KEYS_OF_BOTH + TURNS + READ + RELEASE + TAKE)}`;
+${compact(RECORD_HORIZON + KEYS_OF_BOTH + TURNS + READ + RELEASE + LINEAGE + TAKE)}`;
 }
 
 /**

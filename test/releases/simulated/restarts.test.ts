@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 
 import type { Disk } from "../../../lab/sim/server.ts";
-import type { Lease } from "../../../src/index.ts";
+import { type Lease, LeaseLostError } from "../../../src/index.ts";
 import { type Client, type Fleet, fleetOf } from "./fleet.ts";
 
 const PATIENT = { waitMs: 200_000 };
@@ -45,6 +45,22 @@ describe.each(SIZES)("on %i servers", (nodes) => {
     await simulation.pass(70_000);
     expect([adopted.isHeld(), adopted.fence]).toEqual([true, token.fence]);
     expect(await simulation.run(released.locker.tryAcquire("job"))).toBeUndefined();
+  });
+
+  test("a token survives a backup, which changes the replication ID, and no restart (U6)", async () => {
+    const fleet = await usedByRelease("backup", nodes, 10_000);
+    const { simulation, servers, released } = fleet;
+    const detach = (key: string) =>
+      simulation.run(released.locker.acquire(key, { ttlMs: 600_000 }).then((lease) => lease.detach()));
+    const [first, second] = [await detach("first"), await detach("second")];
+    await simulation.run(released.locker.close());
+    for (const server of servers) server.renewReplicationId();
+    const { locker } = fleet.start("today", {});
+    expect((await simulation.run(locker.adopt(first))).fence).toBe(first.fence);
+    for (const server of servers) server.kill();
+    for (const server of servers) server.start("everything");
+    await simulation.pass(15_000);
+    await expect(simulation.run(locker.adopt(second))).rejects.toThrow(LeaseLostError);
   });
 
   const LOSSES = (["nothing", "old-snapshot"] as const).flatMap((disk) =>
