@@ -98,7 +98,9 @@ export class Bridge extends Link {
   /** Returns whether the server may have lost locks that 0.8.0 still relies on. */
   note(traces: Traces | undefined, info: Info, nowUs: number, head: Head | undefined): boolean {
     const [text, clients] = traces ?? [];
-    const marker = (this.#marker = stored.parseMarker(text ?? "", nowUs));
+    const marker = stored.parseMarker(text ?? "", nowUs);
+    if (marker === undefined) this.#noteLoss();
+    this.#marker = marker;
     this.#intactSinceUs = Infinity;
     this.#wasInUse = this.#clock.coarseNow() < this.#until;
     if (marker === undefined) return false;
@@ -114,6 +116,11 @@ export class Bridge extends Link {
     // One slot's marker says nothing of another slot's losses.
     if (this.#settings.mode !== "cluster") this.#intactSinceUs = sinceUs;
     return nowUs < sinceUs + 1_000 * marker.longestMs && marker.longestMs > 0 && agoMs < IN_USE_MS;
+  }
+
+  /** U3. However long ago the last reading was, 0.8.0 may have used its horizon until the marker was lost. */
+  #noteLoss(): void {
+    if (this.#wasInUse && this.#marker !== undefined) this.#noteHorizon(this.#old.ms, this.#old.sinceUs);
   }
 
   /** An incarnation that has granted locks is not quarantined again for a client that comes later. */

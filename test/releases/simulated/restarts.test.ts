@@ -97,6 +97,15 @@ describe.each(SIZES)("on %i servers", (nodes) => {
     },
   );
 
+  test("so does one that has been idle for 20 minutes (U3)", async () => {
+    const fleet = await usedByRelease("idle", nodes, 60_000);
+    const today = fleet.start("today", {});
+    await lockOnce(fleet, today);
+    await fleet.simulation.pass(1_200_000);
+    const lease = await restartUnder(fleet, fleet.released, nodes, "nothing");
+    await expectSuccession(fleet, fleet.released, lease, today);
+  });
+
   describe.each(["that runs", "that starts"])("the release's client with a ttlMs of 1 s %s", (which) => {
     test.each(LOSSES)("waits out today's horizon after %i restart with %s (U4)", async (lost, disk) => {
       const fleet = await usedByRelease("short", nodes, 1_000);
