@@ -319,16 +319,19 @@ describe("the known limits", () => {
   test("a proxy moves to a server that the holder can't reach", async () => {
     expect(await violation(production, { address: PROXY, move: AT_ONCE }, ["fail"])).toBeDefined();
   });
+});
 
-  test("a name moves while a probe of the old server is timing out", async () => {
+test.each([0, 300, 600, 900, 1_200, 1_500])(
+  "no lease outlasts a move after probes have timed out for 3 s and %i ms",
+  async (more) => {
     const deployment = { address: HOST, move: AT_ONCE };
     const holder = await holderOf(production, deployment);
     holder.probes = "time out";
-    for (let ms = 0; ms < 3_000; ms += 100) {
+    for (let ms = 0; ms < 3_000 + more; ms += 100) {
       await holder.extend();
       await holder.clock.advance(100);
     }
     holder.probes = "reach the new server";
-    expect(await outlasts(holder, deployment, await waitAfter(production, deployment, []))).toBe(true);
-  });
-});
+    expect(await outlasts(holder, deployment, await waitAfter(production, deployment, []))).toBe(false);
+  },
+);

@@ -105,9 +105,6 @@ type Event = keyof typeof EVENTS;
 async function after(module: typeof production, waitReplicas: number, events: readonly Event[]) {
   const primary = new Primary(module, waitReplicas);
   await primary.examine();
-  // The client counts replicas only when it locks.
-  await primary.take();
-  await primary.give();
   for (const event of events) await EVENTS[event](primary);
   return primary;
 }
@@ -165,13 +162,8 @@ describe("M9: if it covers fewer, no new lock counts once the primary has seen t
   });
 
   test.each([
-    [
-      "a reading after each new lock",
-      VOTER,
-      'kind === "lock" && this.#replicas.areUncovered(this.info)',
-      "false",
-    ],
-    ["the largest count", REPLICAS, "Math.max(this.#most, replicasIn(info))", "replicasIn(info)"],
+    ["a reading after each new lock", VOTER, 'kind === "lock" && this.#replicas.areUncovered', "false"],
+    ["a count at each reading", VOTER, "this.#replicas.note(this.info);", ""],
     [
       "a pause that outlasts the reconfiguration",
       REPLICAS,

@@ -3,6 +3,7 @@
  * Kernel: one holder depends on this file.
  */
 import type { Clock, Instant } from "../clock/clock.ts";
+import { within } from "../clock/latch.ts";
 import type { Settings } from "../options/settings.ts";
 import { isRemote, isWatchedBySentinels, resolvesElsewhere, routeOf } from "../redis/address/route.ts";
 import type { Confirmation, Denial } from "../redis/authority.ts";
@@ -27,8 +28,8 @@ const UNSEEN_MS = 60_000;
 /** For how long after its quarantine a restarted server may be replaced by a replica that it no longer shows. */
 const SETTLING_MS = 60_000;
 
-/** In connect timeouts. */
-const SLOWEST_PROBE = 2.5;
+/** Of a mandate. The next probe begins after half of it, and must have its result before the end. */
+const PATIENCE = 0.3;
 
 const WATCHED =
   "Sentinels watch it, and after their failover this address would still lead to the old primary: give the Sentinels, as in redis+sentinel://host:26379/name; or set addressMoveMs, if this address follows each failover";
@@ -45,6 +46,9 @@ export class ByAddress implements Source {
   #reachedUs = 0;
   #route: { readonly session: number; readonly is: Route } | undefined;
   #refused: RefusedProbes | undefined;
+  readonly #excuse: Confirmation = { holds: () => !this.#mayHaveReplicas };
+  /** The last probe has failed slowly, and counted all the same. */
+  #isExcusing = false;
 
   constructor(
     link: Link,
@@ -109,28 +113,35 @@ export class ByAddress implements Source {
     return (await isWatchedBySentinels(this.#link)) ? WATCHED : undefined;
   }
 
+  /** After a slow failure was excused, so is a slow probe, or every vote would wait for its timeout. Its result still counts. */
   async confirm(runId: string): Promise<Confirmation> {
-    const [last, askedAt] = [this.#last, this.#clock.now()];
+    const probed = this.#probe(runId);
+    if (!this.#isExcusing) return probed;
+    return (await within(this.#clock, this.#patienceMs, probed)) ?? this.#excuse;
+  }
+
+  get #patienceMs(): number {
+    return PATIENCE * briefMandateMs(this.#terms);
+  }
+
+  async #probe(runId: string): Promise<Confirmation> {
+    const [last, slowAt] = [this.#last, this.#clock.now() + this.#patienceMs];
     if (last !== undefined && this.#knownRoute === undefined) void this.#findRoute(last.info);
     const probe = (knocks: boolean) => this.#link.confirm(runId, knocks);
     const isDeclared = this.#headOf()?.dateUs === 0;
-    const reply = await (this.#refused?.confirm(probe, isDeclared, !this.#mayHaveReplicas) ?? probe(false));
-    if (reply.fault !== undefined) return this.#afterFailure(reply, askedAt);
-    if (last !== undefined) this.#noteReached(last);
+    const found = await (this.#refused?.confirm(probe, isDeclared, !this.#mayHaveReplicas) ?? probe(false));
+    if (found.fault === undefined && last !== undefined) this.#noteReached(last);
+    const reply = found.fault === undefined ? found : this.#afterFailure(found);
+    this.#isExcusing = reply === this.#excuse && this.#clock.now() > slowAt;
     return reply;
   }
 
-  /**
-   * A failed probe confirms a server without replicas, unless it shows another server. It counts until the next probe can have failed
-   * as slowly, so that no vote waits for that. A longer time was a pause of this process.
-   */
-  #afterFailure(reply: Denial, askedAt: Instant): Confirmation {
+  /** A failed probe confirms a server without replicas, unless it shows another server. */
+  #afterFailure(reply: Denial): Confirmation {
     if (reply.hasMoved === true || this.#mayHaveReplicas) return reply;
     if (reply.refusal === undefined && resolvesElsewhere(this.#link))
       return { fault: `its name has another address now, and ${reply.fault}` };
-    const tookMs = this.#clock.now() - askedAt;
-    const aheadMs = tookMs <= SLOWEST_PROBE * this.#settings.connectTimeoutMs ? 2 * tookMs : 0;
-    return { askedAt: askedAt + aheadMs, holds: () => !this.#mayHaveReplicas };
+    return this.#excuse;
   }
 
   get #knownRoute(): Route | undefined {
@@ -163,6 +174,7 @@ export class ByAddress implements Source {
   #begin(nowUs: number): void {
     const agoMs = this.#clock.now() - this.reachedAt;
     this.#reachedUs = nowUs - 1_000 * agoMs;
+    this.#isExcusing = false;
     this.#refused = new RefusedProbes(this.#link, this.#settings, this.#clock, agoMs);
     if (this.#past === "standalone" && agoMs > UNSEEN_MS) this.#past = "doubtful";
   }

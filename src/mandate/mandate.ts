@@ -169,8 +169,7 @@ export class Mandate {
     const { lastsMs = Infinity } = this;
     const leadMs = LEAD_MS * Math.round(1 + (2 * this.#tookMs) / LEAD_MS);
     const periodMs = Math.ceil(Math.min(RENEWAL_MS.most, Math.max(1, lastsMs / 2, lastsMs - leadMs)));
-    const { askedAt = -Infinity, calledAt = -Infinity } = this.#held ?? {};
-    return (Math.floor(Math.min(askedAt, calledAt) / periodMs) + 1) * periodMs;
+    return (Math.floor((this.#held?.askedAt ?? -Infinity) / periodMs) + 1) * periodMs;
   }
 
   #plan(): void {

@@ -8,7 +8,7 @@ export type Refusal = "connection" | "login" | "knock";
 export type Confirmation =
   | {
       readonly fault?: undefined;
-      /** Set if it doesn't count from its question. */
+      /** Set if it counts from before its question. */
       readonly askedAt?: Instant;
       /** Set if it is only for some hash slots, or only until something is learned. */
       readonly holds?: (slot: number | undefined) => boolean;

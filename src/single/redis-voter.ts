@@ -216,7 +216,7 @@ export class RedisVoter extends Admission implements Voter {
   /** Whether the client must check the process itself, or that no other library's lock was evicted before a new one (C14). */
   #asksInfo({ process }: calls.Known, kind: calls.Kind): boolean {
     const { clock, settings, terms } = this.peers;
-    if (kind === "lock" && this.#replicas.areUncovered(this.info)) return true;
+    if (kind === "lock" && this.#replicas.areUncovered) return true;
     if (process === "") return terms.isGuarded;
     if (kind !== "lock" || !reading.fearsEvictions(settings)) return false;
     const [info, askedAt] = [this.info as reading.Info, Number(this.found?.askedAt)];
@@ -237,9 +237,7 @@ export class RedisVoter extends Admission implements Voter {
     const before = this.shortage;
     this.shortage = shortage?.detail;
     if (this.shortage !== before) this.update();
-    return (
-      shortage ?? (info && this.#replicas.areUncovered(info) ? this.#replicas.departureIn(info) : undefined)
-    );
+    return shortage ?? (info && this.#replicas.note(info));
   }
 
   /** Undefined once enough replicas have this connection's writes. */
@@ -300,23 +298,23 @@ export class RedisVoter extends Admission implements Voter {
       tell(this.faultOf(error));
     };
     if (batch.words === undefined || batch.prefix !== keyPrefix)
-      batch.words = this.#giving(releasers, batch.slot, sentAt);
+      batch.words = this.#giving(releasers, batch.slot);
     batch.prefix = keyPrefix;
     this.send([calls.BY_HASH, batch.words], batch, answered, failed);
   }
 
-  #giving(releasers: Batch<Releaser>["requests"], slot: number | undefined, now: Instant): Words {
-    const mayHaveEnded = slot !== undefined && releasers.some(({ until }) => until <= now);
-    return calls.give(releasers, this.link.keyPrefix, this.tableOf(slot), mayHaveEnded);
+  #giving(releasers: Batch<Releaser>["requests"], slot: number | undefined): Words {
+    return calls.give(releasers, this.link.keyPrefix, this.tableOf(slot));
   }
 
   /** Another locker of this process may still reach the server. */
   #bequeath(server: Server | undefined): void {
     for (const each of this.#owed.splice(0))
-      server?.runOnReturn([calls.BY_HASH, this.#giving([each], this.slotOf(each.keys[0]), Infinity)]);
+      server?.runOnReturn([calls.BY_HASH, this.#giving([each], this.slotOf(each.keys[0]))]);
   }
 
   protected onFit(): void {
+    this.#replicas.note(this.info);
     for (const each of this.#owed.splice(0)) this.repay(each);
     for (const each of this.#owedOrders.splice(0)) void this.order(each);
     this.peers.outbox.flush();

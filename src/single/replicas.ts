@@ -36,18 +36,17 @@ export class Replicas {
     this.#clock = clock;
   }
 
-  /** Whether WAIT misses a replica that may be promoted, and no quarantine covers that. `info`: the last reading. */
-  areUncovered(info: Info | undefined): boolean {
+  /** Whether WAIT misses a replica that may be promoted, and no quarantine covers that. */
+  get areUncovered(): boolean {
     const { isGuarded, waitReplicas } = this.#settings;
-    if (isGuarded || waitReplicas === 0) return false;
-    this.#most = Math.max(this.#most, replicasIn(info));
-    return this.#most > waitReplicas;
+    return !isGuarded && waitReplicas > 0 && this.#most > waitReplicas;
   }
 
-  /** Takes a reading from after a new lock. */
-  departureIn(info: Info): Fault | undefined {
+  /** Takes each reading. Returns why a new lock from before it doesn't count. */
+  note(info: Info | undefined): Fault | undefined {
     const [replicas, now] = [replicasIn(info), this.#clock.now()];
-    if (replicas < this.#most && now < (this.#fewerSince ??= now) + AFTER_DEPARTURE_MS) return HAS_LEFT;
+    if (replicas < this.#most && now < (this.#fewerSince ??= now) + AFTER_DEPARTURE_MS)
+      return this.areUncovered ? HAS_LEFT : undefined;
     [this.#most, this.#fewerSince] = [replicas, undefined];
     return undefined;
   }

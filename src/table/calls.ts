@@ -310,17 +310,11 @@ export function canShareRelease(one: Release, other: Release): boolean {
   return one.keeper === other.keeper && one.from === other.from && one.wakes === other.wakes;
 }
 
-/** The reply is 0, or has the keys of which a waiter has heard. `mayHaveEnded`: one of the locks may have expired (T10). */
-export function give(
-  releases: readonly [Release, ...Release[]],
-  prefix = "",
-  table: string = TABLE,
-  mayHaveEnded = false,
-): Words {
+/** The reply is 0, or has the keys of which a waiter has heard. */
+export function give(releases: readonly [Release, ...Release[]], prefix = "", table: string = TABLE): Words {
   const { keeper, from, wakes } = releases[0];
   const words = keysOf(releases, prefix, table);
-  const fenceAt =
-    words.push("give", "", `${keeper} ${from} ${wakes ? "1" : "0"}${mayHaveEnded ? " !" : ""}`) - 2;
+  const fenceAt = words.push("give", "", `${keeper} ${from} ${wakes ? "1" : "0"}`) - 2;
   let largest = 0;
   for (let at = 0; at < releases.length; at++) {
     const { keys, holder, fence } = releases[at] as Release;

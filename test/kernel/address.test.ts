@@ -299,7 +299,7 @@ describe("a server at a fixed address may have a replica", () => {
 describe("a probe", () => {
   test.each<[Fields, Confirmation, Confirmation]>([
     [{}, {}, {}],
-    [{}, FAILED, { askedAt: 700, holds: expect.any(Function) }],
+    [{}, FAILED, { holds: expect.any(Function) }],
     [{}, { ...FAILED, hasMoved: true }, { ...FAILED, hasMoved: true }],
     [REPLICA, {}, {}],
     [REPLICA, FAILED, FAILED],
@@ -311,18 +311,28 @@ describe("a probe", () => {
     expect([await probe(), world.knocks]).toEqual([counts, [false]]);
   });
 
-  test.each([
-    [2_500, 5_000],
-    [2_501, 0],
-  ])(
-    "that fails after %i ms counts from %i: over 2.5 connect timeouts were a pause",
-    async (probeMs, askedAt) => {
-      const { world, read, probe } = behind("direct", { connectTimeoutMs: 1_000 });
-      await read();
-      Object.assign(world, { reply: FAILED, probeMs });
-      expect(await probe()).toMatchObject({ askedAt });
-    },
-  );
+  test.each<[string, boolean, Confirmation[], number, Fields]>([
+    ["a slow failure", true, [FAILED], 226, {}],
+    ["a quick one", false, [FAILED], 225, {}],
+    ["no other", false, [], 226, {}],
+    ["a failure and a success", false, [FAILED, {}], 226, {}],
+    ["a failure and a move", false, [FAILED, { ...FAILED, hasMoved: true }], 226, {}],
+    ["a failure at another process", false, [FAILED], 226, RESTARTED],
+  ])("that hangs after %s counts after 225 ms: %s", async (_, counts, replies, probeMs, fields) => {
+    const { clock, world, read, probe } = behind("direct");
+    await read();
+    world.probeMs = probeMs;
+    for (world.reply of replies) await probe();
+    world.probeMs = 0;
+    await read(fields);
+    world.reply = new Promise(() => {}) as Confirmation;
+    const results: Confirmation[] = [];
+    void probe().then((result) => results.push(result));
+    await clock.advance(225);
+    expect(results).toEqual([]);
+    await clock.advance(1);
+    expect(results).toEqual(counts ? [{ holds: expect.any(Function) }] : []);
+  });
 
   test("that has failed stops counting once the server shows a replica", async () => {
     const { world, read, probe } = behind("direct");
@@ -369,7 +379,11 @@ describe("a probe", () => {
     async (end, addresses, refusal, is) => {
       const { link, world, read, probe } = behind("direct");
       const answer = addresses.map((address) => ({ address, family: 4 }));
-      using _ = vi.spyOn(dns, "lookup").mockImplementation((...all) => all.at(-1)(null, answer));
+      using _ = vi
+        .spyOn(dns, "lookup")
+        .mockImplementation((...all: unknown[]) =>
+          (all.at(-1) as (...reply: unknown[]) => void)(null, answer),
+        );
       link.name = "moving.test:6379";
       link.server.connection.way.ends = `addr=c:1 laddr=${end}`;
       await resolvable({ host: "moving.test" }, new AbortController().signal);

@@ -179,17 +179,6 @@ describe("M8: a slot", () => {
     await site.give();
     expect(await site.during(() => voter.close())).toEqual([tableOf(SLOT), "close"]);
   });
-
-  test("T10: is told that a lock may have ended before its release", async () => {
-    const staysAfter = async (until: number) => {
-      const { site, vote, fieldOf } = await primaryWith();
-      await vote();
-      site.server.statistics = "cmdstat_restore:calls=1";
-      await site.give(until);
-      return fieldOf(SLOT, "k") !== null;
-    };
-    expect([await staysAfter(2), await staysAfter(1)]).toEqual([false, true]);
-  });
 });
 
 describe("M7: every incarnation is a successor", () => {

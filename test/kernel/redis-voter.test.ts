@@ -786,8 +786,8 @@ test.each([true, false])(
       note: () => isUse,
     });
     Object.setPrototypeOf(site.link, Bridge.prototype);
+    Object.defineProperty(site.voter, "slots", { value: [1, 2, 3] });
     Object.assign(site.voter, {
-      slots: [1, 2, 3],
       tableOf: (slot?: number) => (slot ? `slot ${slot}` : TABLE),
     });
     await site.during(() => site.events.up());

@@ -46,6 +46,17 @@ test("no new lock counts for 3 s after one has left, since that may be the new p
   expect(await lock()).toBe("granted");
 });
 
+test("nor after a departure that follows a return which only a reading has shown", async () => {
+  const { site, lock } = await withReplicas(2);
+  for (const slave1 of [undefined, ONLINE]) {
+    site.info["slave1"] = slave1;
+    await site.examine();
+    await site.clock.advance(2_000);
+  }
+  site.info["slave1"] = undefined;
+  expect(await lock()).toBe("replicas");
+});
+
 test("each departure has its own 3 s", async () => {
   const { site, lock } = await withReplicas(2);
   const verdicts = [];

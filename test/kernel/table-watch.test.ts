@@ -170,7 +170,14 @@ describe("M2: a successor", () => {
 
   function succeeding(succession = {}, ...given: Parameters<typeof watching>) {
     const all = watching(...given);
-    all.table.succession = { key: "a", epoch: 0, handOverMs: 2_000, contestMs: 2_000, ...succession };
+    all.table.succession = {
+      key: "a",
+      epoch: 0,
+      needsOwnDate: false,
+      handOverMs: 2_000,
+      contestMs: 2_000,
+      ...succession,
+    };
     return all;
   }
 
@@ -231,7 +238,7 @@ describe("M2: a successor", () => {
     const head = named({ a: at(0), b: at(20_000) }, { isUsed: true });
     expect(see(20_000, head).incarnation).toMatchObject({ name: "one 1", isOld: true });
     expect(succeeding({ epoch: 1 }).see(0, head).quarantine?.cause).toBe("failover");
-    table.succession = { key: "b", epoch: 2, handOverMs: 2_000, contestMs: 2_000 };
+    table.succession = { key: "b", epoch: 2, needsOwnDate: true, handOverMs: 2_000, contestMs: 2_000 };
     expect(see(20_000, head)).toMatchObject({
       incarnation: { name: "one 2", isOld: false },
       quarantine: { cause: "failover", endsAt: 32_007 },

@@ -60,7 +60,7 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   "RedisVoter.slotOf": [[1, UNDEFINED]],
   "RedisVoter.#tellUnderMandate": [[2, "Only speed: `obtain` gives the same verdict a few microtasks later"]],
   "Replicas.#most": [[1, "One replica is no more than any `waitReplicas` above 0"]],
-  "Replicas.departureIn": [[1, UNDEFINED]],
+  "Replicas.note": [[1, UNDEFINED]],
   "Replicas.acknowledge": [[2, "Any number of replicas is at least none"]],
   "RedisVoter.onFit": [[1, "They then leave in the next microtask"]],
   "Words.text": [[3, SPEED]],
@@ -106,11 +106,14 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   // The script
   "1-call.lua": [
     [5, "Apart from the plain keys, nothing depends on the reply to GET or DEL, or on a TTL of at most 0"],
+    [1, FROM_START],
+    [1, LATE_BRACE],
+    [1, NO_PATTERN],
   ],
   "2-usual.lua": [
     [1, "The loop begins at 2"],
-    [4, FROM_START],
-    [2, NO_PATTERN],
+    [3, FROM_START],
+    [1, NO_PATTERN],
     [1, "The general path then finds nothing left to release"],
   ],
   "3-fields.lua:in_parts": [
@@ -127,12 +130,7 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
     [1, "1 µs changes no whole ms"],
     [2, "A key that can't be read isn't deleted, whatever its TTL"],
   ],
-  "6-give.lua": [
-    [1, "No plain key has the value true"],
-    [2, FROM_START],
-    [1, LATE_BRACE],
-    [2, NO_PATTERN],
-  ],
+  "6-give.lua": [[1, "No plain key has the value true"]],
   "7-take.lua": [
     [2, "`finish` sets both"],
     [1, FROM_START],

@@ -42,7 +42,7 @@ end
 
 -- For `give`: the plain keys' values.
 local values = is_release and call('MGET', unpack(KEYS, 2))
-if values and not stored[3] and not find(ARGV[3], ' !', 1, true) then
+if values and not stored[3] then
   local are_own, ending = true, '\n' .. string.match(ARGV[3], '^%S+') .. ' 0 '
   for at = 2, #KEYS do
     local holder = ARGV[at + 2]

@@ -5,7 +5,7 @@ if is_release then
   local freed, told, is_changed = {}, {}, false
   -- An entry that may hide a later holder's only ends, and the next client decides when it goes (T10).
   local function stays(entry)
-    if (find(ARGV[3], ' !', 1, true) or entry.place > 0 or entry.relied < now) and copied_by(entry) then
+    if (entry.place > 0 or entry.relied < now) and copied_by(entry) then
       entry.ends, entry.relied = math.min(entry.ends, now - 1), 0
       write_entry(entry)
       return true
