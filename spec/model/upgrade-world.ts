@@ -4,7 +4,7 @@ import * as rules from "../../src/rules.ts";
 import * as calls from "../../src/table/calls.ts";
 import { FIELDS, TABLE } from "../../src/table/names.ts";
 import { type Words, wordsOf } from "../../src/table/words.ts";
-import { bridgedCall } from "../../src/upgrade/bridge.ts";
+import { bridgedCall, prolonging } from "../../src/upgrade/bridge.ts";
 import { markerBeside } from "../../src/upgrade/stored.ts";
 import { EMPTY, type Servers } from "./servers.ts";
 import * as old from "./upgrade-release.ts";
@@ -121,6 +121,11 @@ export class World {
       this.violation = "a lease goes on after another holder";
     else this.leases[at] = { ...lock, isHeld: true, validUntilUs: this.#validUntilUs };
     return win !== undefined;
+  }
+
+  /** For an adoption that waits. Its lease may have ended. */
+  prolong(servers: readonly number[], at: number): void {
+    for (const each of servers) this.#run(each, prolonging(TABLE, [old.KEY], this.end(at).holder));
   }
 
   /** Of today's lease that is valid. Nobody can have had its key, so the votes need no stamps. */

@@ -34,7 +34,7 @@ type Event = readonly [name: string, happen: (world: World) => unknown];
 interface Theme {
   readonly skewsMs: readonly number[];
   readonly depth: number;
-  readonly has: readonly ("readers" | "tokens" | "force" | "jumps")[];
+  readonly has: readonly ("readers" | "tokens" | "waits" | "force" | "jumps")[];
 }
 
 function eventsIn(world: World, { skewsMs, has }: Theme): Event[] {
@@ -61,6 +61,9 @@ function eventsIn(world: World, { skewsMs, has }: Theme): Event[] {
       add(lease.isHeld, `${at} is released ${on}`, (next) => next.release(quorum, next.end(at)));
       add(!lease.isOld && world.isValid(lease), `${at} is extended ${on}`, (next) => next.extend(quorum, at));
       add(has.includes("tokens") && lease.isOld, `${at} is adopted ${on}`, (next) => next.adopt(quorum, at));
+      add(has.includes("waits") && lease.isOld, `${at} is prolonged ${on}`, (next) =>
+        next.prolong(quorum, at),
+      );
     });
   }
   world.leases.forEach(({ isHeld }, at) =>
@@ -96,6 +99,7 @@ function search(redis: Servers, theme: Theme): string | undefined {
 const THEMES = {
   "one server": { skewsMs: [0], depth: 5, has: ["tokens"] },
   "one server's readers": { skewsMs: [0], depth: 4, has: ["readers", "tokens", "force"] },
+  "tokens that wait": { skewsMs: [0], depth: 4, has: ["readers", "tokens", "waits"] },
   "clocks 10 ms apart": { skewsMs: [0, 10, 10], depth: 4, has: ["tokens", "force"] },
   "clocks 80 ms apart": { skewsMs: [0, 80, 80], depth: 5, has: ["force"] },
   "a clock that jumps": { skewsMs: [0, 0, 80], depth: 4, has: ["jumps"] },

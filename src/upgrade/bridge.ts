@@ -19,7 +19,16 @@ import * as stored from "./stored.ts";
 const IN_USE_MS = 3_600_000;
 /** After one of its locks has been in the way. A reading follows within 5 s. */
 const MET_MS = 30_000;
-const OPERATIONS: ReadonlySet<string | undefined> = new Set(["take", "give", "revoke", "note", "read"]);
+/** An adoption is repeated every 250 ms. One that is given up leaves its lock for this long at most beyond its TTL. */
+const PROLONGED_MS = 5_000;
+const OPERATIONS: ReadonlySet<string | undefined> = new Set([
+  "take",
+  "give",
+  "revoke",
+  "note",
+  "read",
+  "prolong",
+]);
 
 /** The texts of a marker and of the record of clients. */
 export type Traces = readonly (string | null)[];
@@ -192,6 +201,11 @@ export function bridgedCall(command: readonly Words[], horizonMs: number): Words
     BY_HASH,
     new Words([`${3 * keys.length + 3}`, table, ...keys, ...more, BRIDGE, `${horizonMs}`, ...rest]),
   ];
+}
+
+/** U6. Keeps a lock of 0.8.0 from ending while its adoption waits for a quarantine. */
+export function prolonging(table: string, keys: readonly string[], holder: string): Words {
+  return new Words([`${keys.length + 1}`, table, ...keys, "prolong", holder, `${PROLONGED_MS}`]);
 }
 
 /** A job's schedule has the form of such a lock, in both formats. */

@@ -191,6 +191,27 @@ if operation == 'read' then
 end
 `;
 
+/** U6. Only a lock that has not ended goes on, so nobody has had its key. */
+const PROLONG = `
+if operation == 'prolong' then
+  local holder, ends = words[2], now_ms + words[3]
+  for _, key in pairs(by_name) do
+    local own_end = key.value == holder and key.ends or end_of_reader(key, holder)
+    if own_end >= now_ms and own_end < ends then
+      key.ends = max(key.ends, ends)
+      put_back(key, max(call('PTTL', key.name), key.ends - now_ms + 1))
+      write_record(key, 0)
+      if key.value == OLD_READERS then
+        call('ZADD', key.readers, digits(ends), holder)
+        call('PEXPIRE', key.readers, digits(max(call('PTTL', key.record), call('PTTL', key.readers))))
+      end
+    end
+  end
+  keep_ledger()
+  return { 0, 0 }
+end
+`;
+
 const RELEASE = `
 if operation ~= 'take' then
   for at, key in ipairs(keys) do
@@ -356,7 +377,7 @@ export function withBridge(tableScript: string): string {
 ${tableScript}
 end
 if ARGV[1] ~= '${BRIDGE}' then return table_script(KEYS, ARGV) end
-${compact(RECORD_HORIZON + KEYS_OF_BOTH + TURNS + READ + RELEASE + LINEAGE + TAKE)}`;
+${compact(RECORD_HORIZON + KEYS_OF_BOTH + TURNS + READ + PROLONG + RELEASE + LINEAGE + TAKE)}`;
 }
 
 /**

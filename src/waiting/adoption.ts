@@ -10,7 +10,7 @@ import { reportsOf, reportsOfStates } from "../quorum/reports.ts";
 import type { Round } from "../quorum/round.ts";
 import type { FleetContext } from "../quorum/shared.ts";
 import { FIRST_KEEPER, type Kind } from "../table/calls.ts";
-import { meetOldLocks } from "../upgrade/bridge.ts";
+import { meetOldLocks, prolonging } from "../upgrade/bridge.ts";
 import { proposalIn } from "../upgrade/stored.ts";
 import { despitePauses, PATIENCE_MS } from "./patience.ts";
 
@@ -88,6 +88,14 @@ function isFinal(outcome: HeldLock | Round, fleet: Fleet): boolean {
   return outcome instanceof HeldLock || outcome.refusals > fleet.voters.length - fleet.quorum;
 }
 
+/** A lock of 0.8.0 must outlast the first table's quarantine, which that release didn't have (U6). */
+function prolong({ upkeep }: Fleet, nodeKeys: readonly string[], holder: string): void {
+  for (const voter of upkeep?.voters.filter(({ isFit }) => isFit) ?? []) {
+    const keys = nodeKeys.map((key) => voter.link.keyPrefix + key);
+    void voter.run(prolonging(voter.tableOf(voter.slotOf(nodeKeys[0])), keys, holder), Number);
+  }
+}
+
 /** Another library's lock has no entry, so it becomes a new lock with the same value (C11). */
 async function takeOver(
   call: AcquireCall,
@@ -98,13 +106,14 @@ async function takeOver(
   const isDecided = (each: HeldLock | Round) => isFinal(each, fleetOf());
   const ask = async (tries = TRIES): Promise<HeldLock | Round> => {
     meetOldLocks(fleetOf().upkeep?.bridges, [foreign.holder], foreign.fence > 0);
+    if (foreign.fence > 0 && fleetOf().outlook === "quarantined")
+      prolong(fleetOf(), call.nodeKeys, foreign.holder);
     const each = await attempt(fleetOf(), { ...call, foreign });
     return !(each instanceof HeldLock) && !isDecided(each) && tries > 1 && mayWinNextTime(each)
       ? ask(tries - 1)
       : each;
   };
-  // A long lock of 0.8.0 outlasts the first table's quarantine.
-  const withinMs = Math.max(PATIENCE_MS, foreign.fence > 0 ? call.ttlMs : 0);
+  const withinMs = foreign.fence > 0 ? Infinity : PATIENCE_MS;
   const outcome = await despitePauses(home, fleetOf, { ask, isDecided, signal: call.signal, withinMs });
   const [{ closing }, fleet] = [home, fleetOf()];
   if (hasAborted([call.signal, closing])) {

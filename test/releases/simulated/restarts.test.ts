@@ -47,6 +47,28 @@ describe.each(SIZES)("on %i servers", (nodes) => {
     expect(await simulation.run(released.locker.tryAcquire("job"))).toBeUndefined();
   });
 
+  test("it also adopts tokens that would expire in that quarantine, but none that has (U6)", async () => {
+    const { simulation, start, released } = await usedByRelease("short token", nodes, 10_000);
+    const detach = (key: string, options: object) =>
+      simulation.run(released.locker.acquire(key, options).then((lease) => lease.detach()));
+    const expired = await detach("expired", { ttlMs: 1_000 });
+    await simulation.pass(2_000);
+    const tokens = [
+      await detach("job", { ttlMs: 3_000 }),
+      await detach("read", { ttlMs: 3_000, shared: true }),
+    ];
+    const { locker } = start("today", {});
+    const adopt = (token: typeof expired) =>
+      locker.adopt(token).then(
+        ({ fence }) => fence,
+        () => 0,
+      );
+    const fences = await simulation.run(Promise.all([expired, ...tokens].map(adopt)));
+    expect(fences).toEqual([0, ...tokens.map(({ fence }) => fence)]);
+    for (const key of ["job", "read"])
+      expect(await simulation.run(released.locker.tryAcquire(key))).toBeUndefined();
+  });
+
   test("a token survives a backup, which changes the replication ID, and no restart (U6)", async () => {
     const fleet = await usedByRelease("backup", nodes, 10_000);
     const { simulation, servers, released } = fleet;
