@@ -23,9 +23,9 @@ interface LostLease {
 
 /** A stall is the cause if it has cost a renewing lease as much time as lies between two extensions. */
 export function explanationOf({ clock, endsAt, lock, terms }: LostLease, cause: DetectedLoss): Explanation {
-  const { fleet, round, validUntil, confirmedAt, ttlMs } = lock;
+  const { fleet, evidence, validUntil, confirmedAt, ttlMs } = lock;
   const { horizonMs } = fleet.terms;
-  const nodes = round?.win === undefined ? reportsOf(fleet, round, lock.claim()) : [];
+  const nodes = evidence?.win === undefined ? reportsOf(fleet, evidence, lock.claim()) : [];
   if (cause !== "expired") return { nodes };
   const isUnconfirmed = validUntil < endsAt && clock.now() < endsAt;
   const renews = isUnconfirmed || terms.call.autoExtend;

@@ -233,7 +233,7 @@ export class Renewal {
       const round = await this.#ask(ttlOf);
       if (round?.win !== undefined) return true;
       if (round === undefined || !control.isOpen || givesUp(round)) break;
-      // A silent server may yet answer, and only the last round counts. So only a server's return is a reason to ask again.
+      // A silent server may yet answer, and only the last round can win. So only a server's return is a reason to ask again.
       const wait = new Latch(clock, this.#delayMs(round, repeats), round.isPending ? [] : [change]);
       this.#waits.add(wait);
       await wait.settled;
@@ -311,7 +311,7 @@ export class Renewal {
     const { lease, lock, terms } = this.#control;
     const { keys, fence } = lease;
     terms.home.events.emit(() => {
-      const nodes = reportsOf(lock.fleet, lock.round, lock.claim());
+      const nodes = reportsOf(lock.fleet, lock.evidence, lock.claim());
       return { type: "extension-failed", keys, fence, outcome, remainingMs: lease.remainingMs(), nodes };
     });
   }

@@ -155,7 +155,7 @@ export class HeldLock implements Claimant, Lock {
   waiters = 0;
   /** Of its requests while it is valid. */
   validKind: Kind = "extend";
-  /** The last one. Only its answers count. */
+  /** The last one. Only its votes count. */
   round: Round | undefined;
   releasing: Releasing | undefined;
   /** Called whenever a round wins or proves the lock gone, and when its last answer has come. */
@@ -170,6 +170,10 @@ export class HeldLock implements Claimant, Lock {
   #extendsMs = 0;
   #isRestoring = false;
   #hasCounted = false;
+  /** The start of the last round that has won. */
+  #wonAt: Instant = -Infinity;
+  /** An earlier round whose late answers have since proved it gone. */
+  #goneIn: Round | undefined;
   /** When the servers end it, by the TTLs that they were asked for. */
   #askedUntil: Instant = -Infinity;
   /** One bit for each server that may have it. */
@@ -215,18 +219,23 @@ export class HeldLock implements Claimant, Lock {
     return Math.ceil(this.#askedUntil - this.#fleet.clock.now());
   }
 
+  /** The round whose answers explain a loss. */
+  get evidence(): Round | undefined {
+    return this.#goneIn ?? this.round;
+  }
+
   /** Young servers may explain its loss. There, only its plain key keeps other libraries out while its holder stops. */
   get isLostWithData(): boolean {
     const { quorum, voters, standings } = this.fleet;
     const isYoung = standings.map(({ takes }) => takes === "leases");
     const refusals =
-      this.round?.answers.filter((answer, server) => endsLease(answer) && !isYoung[server]) ?? [];
+      this.evidence?.answers.filter((answer, server) => endsLease(answer) && !isYoung[server]) ?? [];
     return isYoung.includes(true) && refusals.length <= voters.length - quorum;
   }
 
   /** A quorum has said that it lacks the lock. */
   get isRefused(): boolean {
-    return (this.round?.refusals ?? 0) >= this.fleet.quorum;
+    return (this.evidence?.refusals ?? 0) >= this.fleet.quorum;
   }
 
   /** The servers that may have it. */
@@ -265,15 +274,25 @@ export class HeldLock implements Claimant, Lock {
 
   onAnswer(round: Round): void {
     this.#diedOn |= round.diedOn;
-    if (round !== this.round || this.releasing !== undefined) return;
+    if (this.releasing !== undefined) return;
+    if (round !== this.round) return this.#onEarlierAnswer(round);
     const isNews = round.win !== undefined && !this.#hasCounted;
     if (isNews) this.beforeWin?.();
     if (isNews) this.#count(round);
     if (isNews || (round.win === undefined && (round.isGone || !round.isPending))) this.onRound?.(round);
   }
 
+  /** Every round since the last win can prove the lock gone. The last round's answer may be queued far behind. */
+  #onEarlierAnswer(round: Round): void {
+    if (!round.isGone || round.t0 <= this.#wonAt) return;
+    this.#goneIn = round;
+    this.onRound?.(round);
+  }
+
   #count({ t0, validUntil, win }: Round): void {
     this.#hasCounted = true;
+    this.#wonAt = t0;
+    this.#goneIn = undefined;
     if (this.#isRestoring) return;
     this.confirmedAt = t0;
     this.validUntil = Math.max(this.validUntil, validUntil);

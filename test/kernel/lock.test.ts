@@ -227,7 +227,7 @@ describe("a held lock", () => {
     expect([steps, lock.validUntil]).toEqual([reported, 1_688]);
   });
 
-  test("only the last round counts, and none after the release", async () => {
+  test("only the last round wins, and none after the release", async () => {
     const { lock, answer, steps } = await held();
     lock.renew(2_000);
     lock.renew(3_000);
@@ -235,6 +235,27 @@ describe("a held lock", () => {
     lock.release();
     answer("ggg");
     expect([steps, lock.validUntil]).toEqual([[], 1_688]);
+  });
+
+  test("an earlier round proves it gone, and explains that until a later one wins", async () => {
+    const { lock, answer, steps } = await held();
+    const [first, second] = [lock.renew(2_000), lock.renew(2_000)];
+    answer("m.g", {}, -2);
+    expect([steps, lock.evidence === second]).toEqual([[], true]);
+    answer(".m.", {}, -2);
+    expect([steps, lock.evidence === first, lock.isRefused]).toEqual([["gone"], true, true]);
+    answer("ggg");
+    expect([lock.evidence === second, lock.isRefused]).toEqual([true, false]);
+  });
+
+  test.each([0, 1])("a round from %d ms before one that has won proves nothing", async (ms) => {
+    const { lock, answer, clock, steps } = await held();
+    lock.renew(2_000);
+    await clock.advance(ms);
+    lock.restore();
+    answer("ggg");
+    answer("mm.", {}, -2);
+    expect([steps.at(-1), lock.isRefused]).toEqual(["won", false]);
   });
 
   test("from a token has no validity, and may be on every server", () => {
