@@ -10,6 +10,8 @@ import type { Work } from "./terms.ts";
 
 /** A client whose release has told a waiter leaves it the key for so many of the release's round trips. */
 const YIELD_TRIPS = 3;
+/** Meanwhile its own next call has no place in the servers' lines, so a distant client would lose turns to later calls. */
+const YIELD_MS_MAX = 25;
 /** Beyond this many unconfirmed releases, every caller waits for its own, which bounds their memory. */
 const UNCONFIRMED_MAX = 1_024;
 
@@ -81,8 +83,7 @@ export class HeldLeases {
       shared.releases--;
       if (!releasing.isConfirmed) shared.unconfirmed = releasing;
       open.end();
-      if (releasing.hasTold)
-        lines.holdBack(lock.nodeKeys, YIELD_TRIPS * (clock.coarseNow() - control.endedAt));
+      if (releasing.hasTold) lines.holdBack(lock.nodeKeys, yieldMs(clock.coarseNow() - control.endedAt));
       if (next === "after others") lines.leave(terms);
       return { outcome: releasing.isConfirmed ? "released" : "uncertain", uncertain: releasing.uncertain };
     });
@@ -98,6 +99,10 @@ export class HeldLeases {
     this.#isClosed = true;
     this.kept.close();
   }
+}
+
+function yieldMs(tripMs: number): number {
+  return Math.min(YIELD_TRIPS * tripMs, YIELD_MS_MAX);
 }
 
 /** A lock outlives its lease for `lockDelayMs` after a loss, and for finished work. A permit does for any call that was made. */

@@ -102,7 +102,8 @@ export class Search {
     if (delayMs === undefined) return false;
     const paceMs = this.#paceMs;
     if (paceMs > 0 && !(await this.#pause(paceMs, deadline, false))) return false;
-    return this.#pause(delayMs - paceMs, deadline, why === "held" || isReserved(round));
+    // A notice also ends the pause after a split vote: the key may be reserved for this call by then.
+    return this.#pause(delayMs - paceMs, deadline, why === "held" || why === "split");
   }
 
   /** Call when the call has ended. `round`: the one that has won. */
@@ -308,8 +309,4 @@ export class Search {
 
 export function recheckMs(waitingCalls: number): number {
   return Math.min(RECHECK_MS + waitingCalls, RECHECK_MS_MAX);
-}
-
-function isReserved({ rivals }: Round): boolean {
-  return rivals.some(({ reason }) => reason === "reserved");
 }

@@ -106,8 +106,18 @@ export function testTurns({ runTurns, starvedCalls }: Judge): void {
     expect(starvedCalls(await run([rival(ms, { holdMs: 5, pauseMs: 5 }), ...others], 2))).toEqual([]);
   });
 
+  const regions = [rival([0, 60, 90]), rival([60, 0, 120]), rival([90, 120, 0])];
+
+  test("a region whose votes keep splitting takes the key when it is told", async () => {
+    for (let seed = 1; seed <= 5; seed++) {
+      const calls = await runTurns({ ...planOf(regions), seed: String(seed) });
+      // A turn takes about 150 ms. A waiter that sleeps through its reservations waits for seconds.
+      expect(Math.max(...calls.map(({ began, ended }) => ended - began))).toBeLessThan(1_000);
+    }
+  });
+
   test("three regions, each near a server of its own, get equal shares", async () => {
-    const calls = await run([rival([0, 60, 90]), rival([60, 0, 120]), rival([90, 120, 0])]);
+    const calls = await run(regions);
     const turns = ["p1", "p2", "p3"].map((name) => turnsOf(calls, name));
     expect(Math.min(...turns)).toBeGreaterThanOrEqual(Math.max(5, Math.max(...turns) - 2));
   });
