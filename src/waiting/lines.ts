@@ -252,6 +252,13 @@ export class Lines {
     }
   }
 
+  /** What is left of a `holdBack`. */
+  heldBackMs(key: string): number {
+    const line = this.#lines.get(key);
+    if (line === undefined || line.keptFor !== undefined) return 0;
+    return Math.max(0, line.openAt - this.#clock.coarseNow());
+  }
+
   /** The servers say that the key is free. False if no call waits for it. */
   notify(key: string): boolean {
     const line = this.#lines.get(key);

@@ -12,6 +12,7 @@ import {
 import { type AcquireFailure, type Attempt, isByRivals, isFinal } from "../../waiting/failures.ts";
 import { assert } from "../../support/assert.ts";
 import { checkCalls } from "../../call-forms.ts";
+import { sleep } from "../../clock/latch.ts";
 import { type NodeReport, OptionRangeError } from "../../errors.ts";
 import { Lease } from "../../lease/lease.ts";
 import type { Inspection } from "../inspection.ts";
@@ -227,12 +228,22 @@ export class Semaphore {
 
   async #takeOne(call: AcquireCall): Promise<Lease | AcquireFailure> {
     const mayWait = !isSingleTry(call);
-    const mustWait =
-      mayWait && (this.#waiters?.waiting.isEmpty === false || this.#slots.next() === undefined);
-    const first = mustWait ? undefined : await this.#tryFreeSlots(call, mayWait);
+    const yieldMs = mayWait ? Math.min(this.#yieldMs(), call.waitMs) : 0;
+    if (yieldMs > 0) await sleep(this.#parts.clock, yieldMs, [call.signal, this.#parts.closing]);
+    const first = mayWait && this.#mustQueue() ? undefined : await this.#tryFreeSlots(call, mayWait);
     if (first !== undefined && (first instanceof Lease || !mayWait || isFinal(first))) return first;
     const { waiting } = (this.#waiters ??= this.#startWaiters());
     return (await waiting.wait(call)) ?? this.#tryFreeSlots(call);
+  }
+
+  #mustQueue(): boolean {
+    return this.#waiters?.waiting.isEmpty === false || this.#slots.next() === undefined;
+  }
+
+  /** A locker whose release has told a waiter leaves it every slot for a moment: a try stands in no line, and would overtake it. */
+  #yieldMs(): number {
+    const { lines, settings } = this.#shard.acquirer.home;
+    return lines.heldBackMs(settings.keyPrefix + slotKey(this.key, this.#slots.last));
   }
 
   /** Tries the most likely slot, then every slot that appears free. A call that `mayWait` stops after `TRYING_MS`. */

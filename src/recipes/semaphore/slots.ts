@@ -20,6 +20,10 @@ export class Slots {
     this.#last = Math.floor(chance * permits);
   }
 
+  get last(): number {
+    return this.#last;
+  }
+
   /** Prefers the slot used last, which is probably free: an uncontended permit then costs one round trip. */
   next(): number | undefined {
     for (let step = 0; step < this.permits; step++) {
