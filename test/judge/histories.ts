@@ -105,6 +105,15 @@ function askedAt55(history: readonly HistoryEvent[]): HistoryEvent[] {
   );
 }
 
+/** The first lease is granted at 0.5, and its client learns of that at 300, after the second has come and gone. */
+function receivedLate(): History {
+  const first = lease("a#1", 0, 10).map((event) =>
+    event.type === "acquired" ? { ...event, at: 300, until: 300 } : event,
+  );
+  const second = [...lease("b#2", 150, 20), releasing("b#2", 160)];
+  return [...first, ...second].sort((a, b) => a.at - b.at);
+}
+
 const without = (matches: (event: HistoryEvent) => boolean) => SOUND.filter((event) => !matches(event));
 const changed = (change: (event: HistoryEvent) => HistoryEvent) => SOUND.map(change);
 const plus = (...events: HistoryEvent[]) => [...SOUND, ...events].sort((a, b) => a.at - b.at);
@@ -266,6 +275,7 @@ export const KEPT: readonly (readonly [string, History])[] = [
     "a node that gets a top-up after it has granted an extension, and before the last reply",
     plus(vote({ at: 30.8, node: "n1", holder: "holder of a#1", isTopUp: true })),
   ],
+  ["a lease that reaches its paused client after another holder, with no validity left", receivedLate()],
   ["a third permit for a process configured with three", [...SOUND, ...permit("d#7", 340, 2, 3)]],
 ];
 

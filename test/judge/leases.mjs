@@ -12,6 +12,7 @@
  * @property {number} askedAt
  * @property {number} acquiredAt
  * @property {number} endsAt Its client may rely on the lease until then.
+ * @property {boolean} cameEmpty Its client found no validity left, and so can't tell since when.
  * @property {string[]} shared The keys that it holds as a reader.
  * @property {number} sharesFrom The time of its downgrade to a reader; Infinity if there was none.
  * @property {string | undefined} adopts The call whose lease this one adopted.
@@ -54,7 +55,7 @@ function createLease(
   { op, client, keys, holder, fence, at, until, shared = [], adopts, semaphore },
   askedAt,
 ) {
-  const times = { askedAt, acquiredAt: at, endsAt: until, sharesFrom: Infinity };
+  const times = { askedAt, acquiredAt: at, endsAt: until, cameEmpty: until === at, sharesFrom: Infinity };
   return { op, client, keys, holder, fence, ...times, shared, adopts, semaphore };
 }
 

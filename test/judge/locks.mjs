@@ -54,12 +54,13 @@ export function lockOperations(key, leases, facts, isPromised) {
 }
 
 /**
- * A lease that expired before its client received it was never used, so it may end anywhere between those times.
+ * A lease that expired before its client received it was never used, so it may end anywhere between those times. If the client
+ * could only report that no validity was left, it may have expired at any time since the call.
  *
  * @param {Lease} lease
  */
-function endInterval({ endsAt, acquiredAt }) {
-  return { from: endsAt, to: Math.max(endsAt, acquiredAt) };
+function endInterval({ endsAt, askedAt, acquiredAt, cameEmpty }) {
+  return { from: cameEmpty && endsAt === acquiredAt ? askedAt : endsAt, to: Math.max(endsAt, acquiredAt) };
 }
 
 /**
