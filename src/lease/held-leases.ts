@@ -4,6 +4,7 @@ import type { FleetContext } from "../quorum/shared.ts";
 import { removeFrom } from "../support/unordered.ts";
 import { slotIn } from "../table/names.ts";
 import type { Instant } from "../clock/clock.ts";
+import { OpenCalls } from "../clock/open-calls.ts";
 import { KeptLocks } from "./kept-locks.ts";
 import type { Holding, LeaseControl } from "./lease-control.ts";
 import type { Work } from "./terms.ts";
@@ -17,6 +18,8 @@ const UNCONFIRMED_MAX = 1_024;
 
 export class HeldLeases {
   readonly kept: KeptLocks;
+  /** Calls of `extend`. A release doesn't end them, so a closing locker waits for their answers. */
+  readonly extending: OpenCalls = new OpenCalls();
   readonly #held: Holding[] = [];
   #isClosed = false;
 

@@ -61,6 +61,7 @@ interface LeaseHome extends FleetContext {
   readonly ignoresGarbage?: boolean;
   readonly held: {
     readonly kept: KeptLocks;
+    readonly extending: OpenCalls;
     remove(holding: Holding): void;
     release(control: LeaseControl, work: Work): Promise<ReleaseReport>;
   };

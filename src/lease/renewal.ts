@@ -1,6 +1,7 @@
 /** When a lease asks the servers. Extending, confirming and putting back a lock are one request, and a lease has one of them in flight. */
 import type { Instant, Timer } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
+import type { OpenCalls } from "../clock/open-calls.ts";
 import { storedTtlMs, ttlThatLastsMs } from "../clock/validity.ts";
 import { type LeaseLostError, QuorumUnreachableError } from "../errors.ts";
 import { checkTtl } from "../options/settings.ts";
@@ -31,7 +32,7 @@ interface RenewedLease extends ObservedLease {
   readonly lock: HeldLock;
   readonly terms: {
     readonly call: LeaseRequest & { readonly askedTtlMs: number };
-    readonly home: FleetContext;
+    readonly home: FleetContext & { readonly held: { readonly extending: OpenCalls } };
   };
   readonly endsAt: Instant;
   readonly grantedUntil: Instant;
@@ -104,9 +105,9 @@ export class Renewal {
   async extend(ttlMs: number = this.ttlMs): Promise<void> {
     const control = this.#control;
     const { lease, lock } = control;
-    checkTtl(control.terms.home.settings, ttlMs);
-    const before = lock.round;
-    const isWon = (await this.#call(() => this.#lockTtlMs(ttlMs))) || this.#wasGrantedBeforeItsEnd(before);
+    const { held, settings } = control.terms.home;
+    checkTtl(settings, ttlMs);
+    const isWon = await held.extending.during(this.#call(() => this.#lockTtlMs(ttlMs)));
     // A release in the meantime is no error: programs call both without awaiting either.
     if (!isWon || control.loss() !== undefined) control.throwIfEnded();
     if (!isWon) {
@@ -119,12 +120,6 @@ export class Renewal {
     }
     this.ttlMs = Math.max(this.ttlMs, ttlMs);
     control.prolongShort(ttlMs);
-  }
-
-  /** After a release, `close` may end a connection whose vote the count needed. Nothing relies on that count any more. */
-  #wasGrantedBeforeItsEnd(before: Round | undefined): boolean {
-    const { round, fleet } = this.#control.lock;
-    return !this.#control.isOpen && round !== before && (round?.votes.length ?? 0) >= fleet.quorum;
   }
 
   /** Resolves to whether the servers have confirmed the lock. */

@@ -193,7 +193,9 @@ export class Acquirer {
     const { clock, held, notices, open } = this.home;
     await within(clock, Infinity, Promise.all(held.all.map((control) => control.close())), [timeout]);
     await open.allEnded();
-    await within(clock, Infinity, held.kept.storing.allEnded(), [timeout]);
+    await within(clock, Infinity, Promise.all([held.kept.storing.allEnded(), held.extending.allEnded()]), [
+      timeout,
+    ]);
     held.close();
     notices?.close();
   }
