@@ -23,7 +23,6 @@ const COPY_AFTER = 32;
 /** What lines need of an `Acquisition`: a call that waits for a key, or holds it. */
 export interface LineEntry {
   readonly call: AcquireCall;
-  readonly home: { readonly notices: object | undefined };
   readonly serial: number;
   /** Set from its first refusal. */
   readonly search: object | undefined;
@@ -297,12 +296,10 @@ export class Lines {
   }
 }
 
-/** The first call may. So may the readers behind a first reader, and a call behind one that polls by another retry strategy. */
-function mayAsk({ previous, call, home }: LineEntry, key: string): boolean {
+/** The first call may. So may the readers behind a first reader. */
+function mayAsk({ previous, call }: LineEntry, key: string): boolean {
   if (previous?.hasTurn !== true) return previous === undefined;
-  const { retry, sharedKeys } = previous.call;
-  if (retry !== undefined && retry !== call.retry && home.notices === undefined) return true;
-  return isShared(call.sharedKeys, key) && isShared(sharedKeys, key);
+  return isShared(call.sharedKeys, key) && isShared(previous.call.sharedKeys, key);
 }
 
 function wakeFirst({ first }: Line): void {

@@ -61,6 +61,8 @@ export class Search {
   #tripMs = 0;
   /** The values of the last attempt, and when each was first seen. */
   #seen = new Map<string | undefined, Instant>();
+  /** What is left of the retry strategy's delay. */
+  #restMs = 0;
   #wasShutOut = false;
   #isLikelyHeld = false;
   #claims = false;
@@ -97,13 +99,11 @@ export class Search {
     this.#tripMs = Math.min(Math.max(...round.tookMs.map((ms) => ms ?? 0)), home.settings.nodeTimeoutMs);
     if (isSingleTry(call)) return why !== "held" && this.#awaitVerdict(round);
     this.#follow(heldNodeKeys, place);
-    const delayMs = why === "held" ? this.#holderDelayMs(round, place) : this.#splitDelayMs(round);
-    const deadline = () => deadlineOf(call, this.#acquisition.fleet, home);
-    if (delayMs === undefined) return false;
-    const paceMs = this.#paceMs;
-    if (paceMs > 0 && !(await this.#pause(paceMs, deadline, false))) return false;
     // A notice also ends the pause after a split vote: the key may be reserved for this call by then.
-    return this.#pause(delayMs - paceMs, deadline, why === "held" || why === "split");
+    if (why !== "held") return this.#awaitKey(this.#splitDelayMs(round), why === "split");
+    return call.retry !== undefined && this.#isUnannounced(round)
+      ? this.#awaitStrategy()
+      : this.#awaitKey(this.#holderDelayMs(round, place), true);
   }
 
   /** Call when the call has ended. `round`: the one that has won. */
@@ -184,16 +184,41 @@ export class Search {
     if (!this.#claims || moves === 0) home.notices?.leave(key);
   }
 
-  /** Undefined if the retry strategy gives up. */
-  #holderDelayMs({ rivals, votes }: Round, place: Place | undefined): number | undefined {
+  /** No notice will say that the key is free. */
+  #isUnannounced({ rivals }: Round): boolean {
+    return this.#acquisition.home.notices === undefined || rivals.some(({ reason }) => reason === "foreign");
+  }
+
+  /** The first call asks for its whole line. So while others wait behind it, it also rechecks during a long delay. */
+  async #awaitStrategy(): Promise<boolean> {
+    const acquisition = this.#acquisition;
+    const delayMs = this.#restMs > 0 ? this.#restMs : this.#strategyMs("held");
+    if (delayMs === undefined) return false;
+    this.#restMs = delayMs;
+    do {
+      const stepMs = Math.min(this.#restMs, RECHECK_MS);
+      this.#restMs -= stepMs;
+      if (!(await this.#awaitKey(stepMs, true))) return false;
+    } while (this.#restMs > 0 && acquisition.line?.length === 1 && !acquisition.isNotified);
+    return true;
+  }
+
+  async #awaitKey(delayMs: number, hearsNotices: boolean): Promise<boolean> {
+    const { call, home } = this.#acquisition;
+    const deadline = () => deadlineOf(call, this.#acquisition.fleet, home);
+    const paceMs = this.#paceMs;
+    if (paceMs > 0 && !(await this.#pause(paceMs, deadline, false))) return false;
+    return this.#pause(delayMs - paceMs, deadline, hearsNotices);
+  }
+
+  #holderDelayMs(round: Round, place: Place | undefined): number {
+    const { rivals, votes } = round;
     const { call, fleet, home } = this.#acquisition;
     const { entropy, notices } = home;
     const ends = rivals.map(({ remainingMs = 0 }) => remainingMs).sort((a, b) => a - b);
     const freeInMs = (ends[Math.max(0, fleet.quorum - votes.length - 1)] ?? ends.at(-1) ?? 0) + 1;
-    const isForeign = rivals.some(({ reason }) => reason === "foreign");
-    if (notices === undefined || isForeign)
-      return call.retry ? this.#strategyMs("held") : Math.min(freeInMs, this.#pollMs());
-    if (!notices.isListening) return Math.min(freeInMs, this.#pollMs());
+    if (notices?.isListening !== true || this.#isUnannounced(round))
+      return Math.min(freeInMs, this.#pollMs());
     // New readers could otherwise keep slipping in.
     const needsClaim =
       !this.#claims && rivals.some(({ holder }) => holder === READERS) && call.sharedKeys === undefined;
@@ -210,6 +235,7 @@ export class Search {
     return Math.max(POLL_MS.least, POLL_MS.trips * fleet.roundTripMs) * (1 + entropy.random());
   }
 
+  /** Undefined if the retry strategy gives up. */
   #strategyMs(why: "held" | "unreachable"): number | undefined {
     const { call, home } = this.#acquisition;
     const delayMs = call.retry?.({ failures: this.#failures, why, chance: home.entropy.random() });

@@ -71,7 +71,7 @@ describe.each([
     const { here, run, first, second, remote, sleep } = await start({ notify: false });
     void remote.using("k", () => sleep(100));
     await here.simulation.pass(10);
-    void reasonOf(first.acquire("k", { retry: fixedRetry(30_000), waitMs: 60_000 }));
+    void reasonOf(first.using("k", { retry: fixedRetry(30_000), waitMs: 60_000 }, () => {}));
     expect(await run(second.using("k", { waitMs: 2_000 }, () => "ran"))).toBe("ran");
   });
 });
