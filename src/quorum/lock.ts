@@ -186,7 +186,7 @@ export class HeldLock implements Claimant, Lock {
     this.#fleet = fleet;
     this.nodeKeys = lock.keys;
     this.holder = lock.holder;
-    this.fence = lock.fence || (origin instanceof Round ? (origin.win?.fence ?? 0) : 0);
+    this.fence = lock.fence || ((origin instanceof Round ? origin.win?.fence : undefined) ?? 0);
     this.keeper = lock.keeper;
     this.sharedKeys = sharedKeys;
     this.from = lock.from;

@@ -123,7 +123,24 @@ describe("an attempt", () => {
   });
 });
 
+test.each([
+  ["fff", 2],
+  ["AAA", 1],
+])("an attempt that a value of 0.8.0 refuses with %s is sent %d times", async (letters, times) => {
+  const { fleet, parts, voters, answer, clock } = fleetOf();
+  parts.upkeep = { beforeLock: () => {}, bridges: [{ meet: () => true }] };
+  void attempt(fleet, WISH);
+  answer(letters, { holder: "readers#shared" } as object);
+  await clock.advance(3);
+  expect(voters[0]?.ballots).toHaveLength(times);
+});
+
 describe("a held lock", () => {
+  test("from a token whose fence is unknown claims none", () => {
+    const token = { keys: ["k"], holder: "h", fence: 0, keeper: "new", from: "old" };
+    expect(new HeldLock(fleetOf().fleet, token, undefined, []).fence).toBe(0);
+  });
+
   const timesOf = ({ validUntil, endsAt, ttlMs, confirmedAt, extendedAt, leftMs }: HeldLock) => [
     validUntil,
     endsAt,
