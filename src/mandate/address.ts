@@ -13,7 +13,7 @@ import { briefMandateMs, handOverMs, mandateMs, type Terms } from "../rules.ts";
 import { type Info, lackingIds, processOf, runIdOf, wasPromoted } from "../single/reading.ts";
 import { replicasIn } from "../single/replicas.ts";
 import { digestOf, type Head } from "../table/calls.ts";
-import { type Source, type Succession, successionAfter } from "./mandate.ts";
+import type { Source, Succession } from "./mandate.ts";
 import { RefusedProbes } from "./refused-probes.ts";
 
 /** What the readings under this address have shown. */
@@ -44,6 +44,10 @@ export class ByAddress implements Source {
   #last: { readonly info: Info; readonly nowUs: number } | undefined;
   /** A time of the server after which the address has led to it. */
   #reachedUs = 0;
+  /** The same by this client's clock. */
+  #ledHereAt: Instant = -Infinity;
+  /** A time of the server after which the address still led to the process before. */
+  #leftUs = -Infinity;
   #route: { readonly session: number; readonly is: Route } | undefined;
   #refused: RefusedProbes | undefined;
   readonly #excuse: Confirmation = { holds: () => !this.#mayHaveReplicas };
@@ -70,12 +74,17 @@ export class ByAddress implements Source {
   }
 
   get succession(): Succession | undefined {
-    const [key, terms] = [this.#link.name, this.#terms];
-    const needsOwnDate = this.#mayBeNewName;
-    if (this.#isSuccessor)
-      return { ...successionAfter(handOverMs(this.#settings.addressMoveMs, terms), key), needsOwnDate };
-    const contestMs = briefMandateMs(terms) / (1 - terms.driftFactor);
-    return this.#knownRoute === "fixed" ? undefined : { ...successionAfter(0, key), needsOwnDate, contestMs };
+    const terms = this.#terms;
+    if (!this.#isSuccessor && this.#knownRoute === "fixed") return undefined;
+    const extraMs = this.#isSuccessor ? handOverMs(this.#settings.addressMoveMs, terms) : 0;
+    return {
+      key: this.#link.name,
+      epoch: 0,
+      needsOwnDate: this.#mayBeNewName,
+      elsewhereUs: this.#leftUs - 1_000 * extraMs,
+      handOverMs: extraMs,
+      contestMs: extraMs || briefMandateMs(terms) / (1 - terms.driftFactor),
+    };
   }
 
   /** A reader reports the server as its other clients find it. */
@@ -125,14 +134,14 @@ export class ByAddress implements Source {
   }
 
   async #probe(runId: string): Promise<Confirmation> {
-    const [last, slowAt] = [this.#last, this.#clock.now() + this.#patienceMs];
+    const [last, askedAt] = [this.#last, this.#clock.now()];
     if (last !== undefined && this.#knownRoute === undefined) void this.#findRoute(last.info);
     const probe = (knocks: boolean) => this.#link.confirm(runId, knocks);
     const isDeclared = this.#headOf()?.dateUs === 0;
     const found = await (this.#refused?.confirm(probe, isDeclared, !this.#mayHaveReplicas) ?? probe(false));
-    if (found.fault === undefined && last !== undefined) this.#noteReached(last);
+    if (found.fault === undefined && last !== undefined) this.#noteReached(last, askedAt);
     const reply = found.fault === undefined ? found : this.#afterFailure(found);
-    this.#isExcusing = reply === this.#excuse && this.#clock.now() > slowAt;
+    this.#isExcusing = reply === this.#excuse && this.#clock.now() > askedAt + this.#patienceMs;
     return reply;
   }
 
@@ -173,15 +182,16 @@ export class ByAddress implements Source {
 
   #begin(nowUs: number): void {
     const agoMs = this.#clock.now() - this.reachedAt;
-    this.#reachedUs = nowUs - 1_000 * agoMs;
+    this.#leftUs = nowUs - (1_000 * (this.#clock.now() - this.#ledHereAt)) / (1 - this.#terms.driftFactor);
+    [this.#reachedUs, this.#ledHereAt] = [nowUs - 1_000 * agoMs, this.reachedAt];
     this.#isExcusing = false;
     this.#refused = new RefusedProbes(this.#link, this.#settings, this.#clock, agoMs);
     if (this.#past === "standalone" && agoMs > UNSEEN_MS) this.#past = "doubtful";
   }
 
   /** `before`: the last reading before the probe. */
-  #noteReached(before: { readonly info: Info; readonly nowUs: number }): void {
-    this.#reachedUs = before.nowUs;
+  #noteReached(before: { readonly info: Info; readonly nowUs: number }, askedAt: Instant): void {
+    [this.#reachedUs, this.#ledHereAt] = [before.nowUs, askedAt];
     if (this.#past === "doubtful" && !hasBacklog(before.info) && !hasBacklog(this.#last?.info))
       this.#past = "standalone";
   }

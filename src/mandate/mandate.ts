@@ -18,6 +18,8 @@ export interface Succession {
   readonly epoch: number;
   /** Whether the name needs its date even if `init` has declared the incarnation under another, or a client has used it. */
   readonly needsOwnDate: boolean;
+  /** By this server's clock: until then, no client can have reached it since the name last led elsewhere (C12). */
+  readonly elsewhereUs?: number;
   /** 0 if nothing shows a predecessor. */
   readonly handOverMs: number;
   /** For how long after its date a predecessor may grant locks (M3). */

@@ -36,7 +36,7 @@ export class TableWatch {
   movedDateUs: number | undefined;
   /** Whether this client has seen the server grant locks, in any incarnation. */
   hasSeenUse = false;
-  /** The mark has fallen, or an earlier incarnation is back, so an older table has replaced a newer one (C12). */
+  /** The mark has fallen, or an earlier incarnation is back, so an older table has replaced a newer one under this name (C12). */
   isRolledBack = false;
   readonly #terms: Terms;
   readonly #reckoning: Reckoning | undefined;
@@ -122,7 +122,9 @@ export class TableWatch {
 
   #begin(head: Head | undefined): void {
     this.#mark = 0;
-    this.isRolledBack = this.#formerNames.includes(head?.name ?? "");
+    const isFromBefore =
+      head !== undefined && Math.max(head.beganUs, head.dateUs) < Number(this.succession?.elsewhereUs);
+    this.isRolledBack = isFromBefore || this.#formerNames.includes(head?.name ?? "");
     if (this.head !== undefined)
       this.#formerNames = [this.head.name, ...this.#formerNames].slice(0, NAMES_MAX);
   }

@@ -35,7 +35,6 @@ const IN_GIT = [
   "tsconfig.build.json",
   "scripts",
   "src",
-  "next",
   "lab",
   "cli",
   "test/package.json",

@@ -238,7 +238,7 @@ describe("at run time", () => {
       const loaded = () => Object.keys(require.cache).filter((file) => /node_modules.ioredis/.test(file)).length > 0;
       (async () => {${work}
       console.log(loaded());
-      await createLocker({ mode: "single", nodes: ["redis://127.0.0.1:1"] }).close();
+      await createLocker({ mode: "single", nodes: [{ host: "127.0.0.1", port: 1 }] }).close();
       console.log(loaded()); })();`,
     );
     const { stdout } = await run(process.execPath, ["memory.cjs"], { cwd: project });

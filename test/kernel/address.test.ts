@@ -22,7 +22,7 @@ const REPLICA = { slave0: "ip=b,state=online,offset=1", repl_backlog_active: "1"
 const BACKLOG = { repl_backlog_active: "1" };
 const RESTARTED = { run_id: "d".repeat(40), master_replid: SECOND };
 const PROMOTED = { master_replid2: SECOND };
-const LOCAL = { key: "127.0.0.1:6379", epoch: 0, needsOwnDate: false };
+const LOCAL = { key: "127.0.0.1:6379", epoch: 0, needsOwnDate: false, elsewhereUs: -Infinity };
 const FAILED = { fault: "no route" };
 
 /** A server that `init` has declared, at an address that the client has just reached. */
@@ -103,6 +103,21 @@ describe("a successor", () => {
       { ...LOCAL, handOverMs: 0, contestMs: expect.closeTo(BRIEF_MS / 0.915) },
       undefined,
     ]);
+  });
+
+  test.each([
+    [{}, false, 0],
+    [{}, true, 5_000],
+    [PROMOTED, true, 5_000 - 7_465],
+  ])("C12: with %j, after a probe (%s), was reached by no client until %i ms", async (fields, probes, ms) => {
+    const { clock, source, read, probe } = behind("direct");
+    await read();
+    clock.skip(5_000);
+    if (probes) await probe();
+    // As a clock that is slow by 8.5% counts 20 s.
+    clock.skip(probes ? 18_300 : 13_300);
+    await read({ ...RESTARTED, ...fields });
+    expect(source.succession?.elsewhereUs).toBeCloseTo(at(ms - 1_700), 0);
   });
 
   test.each([

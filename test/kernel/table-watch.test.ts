@@ -228,6 +228,19 @@ describe("M2: a successor", () => {
     },
   );
 
+  test.each([
+    [at(-2), at(-2), true],
+    [at(-2), 0, true],
+    [at(-1), 0, false],
+    [at(-2), at(-1), false],
+  ])(
+    "C12: that began at %d, with the date %d, is from before the name led elsewhere: %s",
+    (began, dateUs, is) => {
+      const { see } = succeeding({ elsewhereUs: at(-1) });
+      expect(see(0, named({ a: dateUs }, { name: `one@${began}+0` })).isRolledBack).toBe(is);
+    },
+  );
+
   test("that init has declared has no extra time, and keeps its stamps", () => {
     const table = succeeding({ epoch: 1 }).see(0, named({ a: 0 }));
     expect(table.incarnation).toMatchObject({ name: "one", dateUs: 0, isOld: true });

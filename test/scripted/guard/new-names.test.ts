@@ -17,7 +17,8 @@ function behindNames(count: number) {
       connectionName: "simulated",
       open: (terms) => adapterTo(addressed[index] as SimServer).open(terms),
     }));
-  return { scene, alias, move: () => void addressed.copyWithin(0, count) };
+  const moveBack = () => void addressed.splice(0, count, ...scene.servers.slice(0, count));
+  return { scene, alias, move: () => void addressed.copyWithin(0, count), moveBack };
 }
 
 story(
@@ -60,3 +61,20 @@ test("init under a name lets its clients lock at once, also after init under ano
     true,
   ]);
 });
+
+story(
+  "C12: a process that knows only the stand-in quarantines the server to which the name returns",
+  [1, 3],
+  async (count) => {
+    const { scene, move, moveBack } = behindNames(count);
+    (await scene.join("early")).crash();
+    move();
+    const [alice, bob] = [await scene.join("alice"), await scene.join("bob")];
+    await scene.hold(alice);
+    const seeking = scene.seek(bob);
+    await scene.pass(3_000);
+    moveBack();
+    scene.isolate("alice");
+    await scene.served(seeking);
+  },
+);
