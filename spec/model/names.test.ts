@@ -93,7 +93,7 @@ class Client extends Site {
     Object.assign(this.info, { master_replid2: "0".repeat(40), tcp_port: "6379", "# Errorstats": "" });
     Object.assign(link.server.connection, { way: { endpoint: { host, port: 6_379 }, ends: ENDS } });
     Object.assign(link, {
-      probe: { reachedAgoMs: () => 0 },
+      probe: { reachedAgoMs: () => 0, addresses: host === "db.test" ? [{ address: OLD_IP }] : [] },
       confirm: async (_: string, knocks: boolean) => PROBES[this.probes](this, knocks),
       call: async (...words: string[]) => (words[0] === "CLIENT" ? ADDRESSES[address].seen : call(...words)),
     });
@@ -293,8 +293,8 @@ test.each<[string, Address, Move, string, string, string]>([
     HOST,
     AT_ONCE,
     ADDRESS,
-    "&& resolvesElsewhere(this.#link)",
-    "&& false",
+    "if (resolvesElsewhere(this.#link))",
+    "if (false)",
   ],
 ])("one does without %s", async (_, address, move, path, text, replacement) => {
   const module = await weakened<Module>(path, text, replacement, IMPORTERS);

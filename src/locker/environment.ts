@@ -33,6 +33,8 @@ export interface Environment extends Pick<
 > {
   /** A horizon below the locker's own quarantine, which other clients' shorter one then covers too. */
   readonly horizonMs?: number;
+  /** True for a reader that must wait wherever a client with its options would. */
+  readonly needsOwnDates?: boolean;
   /** Makes the clocks of the machine; the locker closes them. */
   readonly clocks: () => ClockSource;
   readonly entropy: Entropy;
@@ -93,6 +95,7 @@ export function partsOf(given: LockerOptions, environment: Environment, closing:
     horizonMs: Math.min(resolved.horizonMs, environment.horizonMs ?? Infinity),
     ...(environment.hasNodeTimeout === false && { hasNodeTimeout: false }),
     ...(environment.isOnlooker === true && { needsIds: resolved.isGuarded }),
+    ...(environment.needsOwnDates === true && { needsOwnDates: true }),
   };
   const events = new Events(settings.observer, environment.debugging?.());
   const clock = clockOf(environment.clocks(), settings, events);

@@ -250,7 +250,11 @@ async function resetFences(fleet: Fleet): Promise<void> {
       found.mark <= found.nowUs + (leadUs(fleet.terms) || AHEAD_US)
     )
       return;
-    await voter.amend({ ...newHead(fleet.shared.unique(), { ...found.head, past: "new" }), dateUs: 0 }, true);
+    const { names } = voter.table.dated(0) ?? found.head;
+    await voter.amend(
+      { ...newHead(fleet.shared.unique(), { ...found.head, past: "new" }), dateUs: 0, names },
+      true,
+    );
   };
   await Promise.allSettled(fleet.upkeep?.voters.filter(({ isFit }) => isFit).map(reset) ?? []);
   fleet.upkeep?.onChange();

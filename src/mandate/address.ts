@@ -53,6 +53,8 @@ export class ByAddress implements Source {
   readonly #excuse: Confirmation = { holds: () => !this.#mayHaveReplicas };
   /** The last probe has failed slowly, and counted all the same. */
   #isExcusing = false;
+  /** Of this process. Sentinels that no longer reach it are about to replace it. */
+  #isWatched = false;
 
   constructor(
     link: Link,
@@ -87,9 +89,8 @@ export class ByAddress implements Source {
     };
   }
 
-  /** A reader reports the server as its other clients find it. */
   get #mayBeNewName(): boolean {
-    return isRemote(this.#link) && this.#knownRoute !== "fixed" && !this.#settings.readOnly;
+    return isRemote(this.#link) && this.#knownRoute !== "fixed" && this.#settings.needsOwnDates;
   }
 
   get reachedAt(): Instant {
@@ -111,15 +112,16 @@ export class ByAddress implements Source {
       head?.process === processOf(info) &&
       (this.#mayBeNewName ? digestOf(this.#link.name) in head.names : head.isUsed || head.dateUs === 0);
     if (!isSettled && this.#settings.isGuarded) await this.#findRoute(info);
-    return this.#objectionBySentinels(info);
+    this.#isWatched ||= await this.#showsSentinels(info);
+    return this.#isWatched ? WATCHED : undefined;
   }
 
-  async #objectionBySentinels(info: Info): Promise<string | undefined> {
+  async #showsSentinels(info: Info): Promise<boolean> {
     const { isAddressMovable, needsIds } = this.#settings;
     // Each Sentinel subscribes to a channel.
-    if (!needsIds || isAddressMovable || !(Number(info.get("pubsub_channels")) > 0)) return undefined;
-    if (this.#past === "standalone" || (await this.#findRoute(info)) === "forwarded") return undefined;
-    return (await isWatchedBySentinels(this.#link)) ? WATCHED : undefined;
+    if (!needsIds || isAddressMovable || !(Number(info.get("pubsub_channels")) > 0)) return false;
+    if (!this.#mayHaveReplicas || (await this.#findRoute(info)) === "forwarded") return false;
+    return isWatchedBySentinels(this.#link);
   }
 
   /** After a slow failure was excused, so is a slow probe, or every vote would wait for its timeout. Its result still counts. */
@@ -148,7 +150,7 @@ export class ByAddress implements Source {
   /** A failed probe confirms a server without replicas, unless it shows another server. */
   #afterFailure(reply: Denial): Confirmation {
     if (reply.hasMoved === true || this.#mayHaveReplicas) return reply;
-    if (reply.refusal === undefined && resolvesElsewhere(this.#link))
+    if (resolvesElsewhere(this.#link))
       return { fault: `its name has another address now, and ${reply.fault}` };
     return this.#excuse;
   }
@@ -173,18 +175,24 @@ export class ByAddress implements Source {
     return this.#past === "successor" || this.#settings.isAddressMovable || hidesPromotion;
   }
 
-  get #mayHaveReplicas(): boolean {
+  get isUnsettled(): boolean {
+    return this.lastsMs !== undefined && this.#isYoung;
+  }
+
+  get #isYoung(): boolean {
     const dateUs = this.#headOf()?.dateUs ?? Infinity;
-    const isUnsettled =
-      dateUs > 0 && this.#reachedUs < dateUs + 1_000 * (this.#terms.horizonMs + SETTLING_MS);
-    return this.#past !== "standalone" || isUnsettled || this.#isSuccessor;
+    return dateUs > 0 && this.#reachedUs < dateUs + 1_000 * (this.#terms.horizonMs + SETTLING_MS);
+  }
+
+  get #mayHaveReplicas(): boolean {
+    return this.#past !== "standalone" || this.#isYoung || this.#isSuccessor;
   }
 
   #begin(nowUs: number): void {
     const agoMs = this.#clock.now() - this.reachedAt;
     this.#leftUs = nowUs - (1_000 * (this.#clock.now() - this.#ledHereAt)) / (1 - this.#terms.driftFactor);
     [this.#reachedUs, this.#ledHereAt] = [nowUs - 1_000 * agoMs, this.reachedAt];
-    this.#isExcusing = false;
+    this.#isExcusing = this.#isWatched = false;
     this.#refused = new RefusedProbes(this.#link, this.#settings, this.#clock, agoMs);
     if (this.#past === "standalone" && agoMs > UNSEEN_MS) this.#past = "doubtful";
   }

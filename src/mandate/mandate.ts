@@ -37,6 +37,8 @@ export interface Source {
   readonly succession: Succession | undefined;
   /** Set if the session itself was a confirmation then. */
   readonly reachedAt?: Instant | undefined;
+  /** Set while only a later reading and confirmation can show that it has no replica. */
+  readonly isUnsettled?: boolean;
   /** Takes each reading of the server. Resolves to why it must not vote, if anything speaks against it. */
   noteReading?(info: Info, nowUs: number, head: Head | undefined): Promise<string | undefined>;
   /** Never rejects. */

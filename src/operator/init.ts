@@ -60,7 +60,7 @@ export async function planInit(
   options: LockerOptions,
   { force, resetFences, areAllNodes }: InitTerms,
 ): Promise<InitPlan> {
-  await using onlooker = new Onlooker(options);
+  await using onlooker = new Onlooker(options, { triesNames: true });
   const [groups, { keyPrefix }] = [await onlooker.read(), onlooker.settings];
   const view = viewOf(await scanAll(groups, keyPrefix), keyPrefix);
   // A list with one extra node is no risk while all our nodes vote: its quorums overlap ours, and init ends no quarantine.

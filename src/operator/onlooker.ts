@@ -11,6 +11,7 @@ import type { Settings } from "../options/settings.ts";
 import type { Fleet, FleetNodeState } from "../quorum/fleet.ts";
 import { wasPromoted } from "../single/reading.ts";
 import type { RedisVoter } from "../single/redis-voter.ts";
+import type { Quarantine } from "../single/standing.ts";
 import type { Past } from "../table/calls.ts";
 import { formatDuration } from "./duration.ts";
 import { openingMs } from "./options.ts";
@@ -34,20 +35,24 @@ export interface Group {
   readonly seeds: readonly NodeHealth[];
 }
 
+interface Role {
+  readonly admits?: boolean;
+  readonly isStrict?: boolean;
+  /** It asks whether a client could lock by these very names, and not how the servers are. */
+  readonly triesNames?: boolean;
+}
+
 export class Onlooker implements AsyncDisposable {
   readonly settings: Settings;
   readonly #closing = new AbortController();
   readonly #parts: LockerParts;
 
-  constructor(
-    options: LockerOptions,
-    { admits = false, isStrict = admits }: { readonly admits?: boolean; readonly isStrict?: boolean } = {},
-  ) {
+  constructor(options: LockerOptions, { admits = false, isStrict = admits, triesNames = false }: Role = {}) {
     // A strict client never declares a server new.
     const own = { owner: READER, readOnly: !admits, ...(isStrict && { restartGuard: "strict" }) };
     this.#parts = partsOf(
       { ...options, ...own } as LockerOptions,
-      { ...machine, isOnlooker: true, warn: () => {} },
+      { ...machine, isOnlooker: true, needsOwnDates: triesNames, warn: () => {} },
       this.#closing.signal,
     );
     this.settings = this.#parts.settings;
@@ -137,7 +142,8 @@ function healthOf(state: FleetNodeState): NodeHealth {
 }
 
 /** Of the quarantine that the next client will begin. */
-function causeOf(past: Past, voter: RedisVoter): Past {
+function causeOf(past: Past, voter: RedisVoter): Quarantine["cause"] {
+  if (voter.due === undefined && voter.table.isNameNew) return "new-name";
   const isFailover = Number(voter.table.succession?.epoch) > 0 || (past === "new" && isPromoted(voter));
   return isFailover && past !== "eviction" ? "failover" : past;
 }

@@ -46,6 +46,8 @@ export interface Settings extends Filled, SafetyValues {
   readonly isAddressMovable: boolean;
   /** Whether a server must show what tells a failover or a restart. */
   readonly needsIds: boolean;
+  /** Whether it waits where its name for a server is new (M2). A reader shows the server as its other clients find it. */
+  readonly needsOwnDates: boolean;
   /** The distinct key prefixes on the nodes: each client's own prefix, followed by `keyPrefix`. */
   readonly nodePrefixes: readonly string[];
   readonly observer: Observer | undefined;
@@ -128,6 +130,7 @@ export function resolveOptions(options: LockerOptions): Settings {
     namedTtlMs: given.maxTtlMs === undefined ? guard.ttlMs : guard.maxTtlMs,
     initsIfUnused: given.restartGuard === "first-use",
     needsIds: guard.isGuarded && given.readOnly !== true,
+    needsOwnDates: given.readOnly !== true,
     waitReplicas: integer("waitReplicas", given.waitReplicas, 0, { least: 0, most: REPLICAS_MAX }),
     addressMoveMs: integer("addressMoveMs", given.addressMoveMs, 5_000, { least: 0, most: DAY_MS }),
     isAddressMovable: given.addressMoveMs !== undefined,

@@ -10,6 +10,7 @@ import { ByAddress } from "../mandate/address.ts";
 import { Mandate, type Source } from "../mandate/mandate.ts";
 import { BySentinels } from "../mandate/sentinels.ts";
 import type { Settings } from "../options/settings.ts";
+import { isRemote } from "../redis/address/route.ts";
 import { ConnectionEndedError } from "../redis/connection.ts";
 import type { Link } from "../redis/link.ts";
 import type { Reader } from "../redis/reader.ts";
@@ -120,6 +121,7 @@ export abstract class Admission {
       link.dialler.sentinels
         ? new BySentinels(link, terms, settings.isAddressMovable ? settings.addressMoveMs : 0)
         : new ByAddress(link, peers, () => this.table.stored);
+    if (source === undefined && isRemote(link)) this.table.address = link.name;
     this.mandate = new Mandate(source ?? named(), link, peers, () => this.update());
   }
 
@@ -177,6 +179,7 @@ export abstract class Admission {
 
   /** Whether one command shows that it is still the same primary. */
   async isUnchanged(): Promise<boolean> {
+    if (this.mandate.source.isUnsettled === true) return false;
     const info = await reading.readInfo(this.link).catch(() => undefined);
     if (info === undefined || reading.isFull(info)) return false;
     return isRight(this.table, info, this.peers.settings) && this.#objectionTo(info) === undefined;

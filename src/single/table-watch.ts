@@ -28,6 +28,8 @@ export class TableWatch {
   head: Head | undefined;
   /** Set before a reading is seen. */
   succession: Succession | undefined;
+  /** A remote server's. Another client may need a date for it, even if this one doesn't. */
+  address: string | undefined;
   /** As votes count. */
   incarnation: Incarnation | undefined;
   /** Undefined once it has ended, and without a date. */
@@ -104,12 +106,13 @@ export class TableWatch {
 
   /** The head to store, so that this client finds that date. `init` dates all names. */
   dated(dateUs: number): Head | undefined {
-    const { stored, succession } = this;
+    const [{ stored }, own] = [this, this.succession?.key ?? this.address];
     if (stored === undefined) return undefined;
     const names = Object.entries(stored.names).map(([key, us]) => [key, dateUs === 0 ? 0 : us] as const);
-    if (succession?.key === undefined) return { ...stored, dateUs, names: Object.fromEntries(names) };
-    const all = [...names, [digestOf(succession.key), dateUs] as const].slice(-DATES_MAX);
-    return { ...stored, dateUs: Math.min(stored.dateUs, dateUs), names: Object.fromEntries(all) };
+    if (own === undefined) return { ...stored, dateUs, names: Object.fromEntries(names) };
+    const all = [...names, [digestOf(own), dateUs] as const].slice(-DATES_MAX);
+    const earliestUs = this.succession?.key === undefined ? dateUs : Math.min(stored.dateUs, dateUs);
+    return { ...stored, dateUs: earliestUs, names: Object.fromEntries(all) };
   }
 
   /** Another client may have dated it by another name, before this one led to it (M2). */
@@ -162,11 +165,19 @@ export class TableWatch {
     if (leftMs < Infinity) this.quarantine = { cause: this.#causeOf(head, epoch), endsAt, longerMs };
   }
 
-  #causeOf({ past, isUsed }: Head, epoch: number): Quarantine["cause"] {
+  #causeOf({ past }: Head, epoch: number): Quarantine["cause"] {
     if (epoch > 0) return past === "eviction" ? past : "failover";
-    return this.succession?.needsOwnDate === true && (isUsed || this.stored?.dateUs === 0)
-      ? "new-name"
-      : past;
+    return this.isNameNew ? "new-name" : past;
+  }
+
+  /** If it is young, then only under this client's name. */
+  get isNameNew(): boolean {
+    const { succession, stored } = this;
+    return (
+      succession?.needsOwnDate === true &&
+      succession.epoch === 0 &&
+      (stored?.isUsed === true || stored?.dateUs === 0)
+    );
   }
 
   /** Call before it watches another table, so that a return to this one is no rollback. */

@@ -193,7 +193,7 @@ describe.each(["volatile-lru", "allkeys-lru"])("with the policy %s", (policy) =>
   /** Fills the server's memory until it has evicted `key`. */
   async function evict(node: ServerNode, key: string): Promise<void> {
     for (let count = 0; (await node.cli("EXISTS", key)) === 1; count++)
-      await node.cli("SET", `cache:${count}`, "x".repeat(20_000), "EX", "3600");
+      await node.cli("SET", `cache:${count}`, "x".repeat(200_000), "EX", "3600");
   }
   const args = ["--maxmemory", "3mb", "--maxmemory-policy", policy];
 

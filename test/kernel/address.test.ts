@@ -382,31 +382,25 @@ describe("a probe", () => {
     },
   );
 
-  test.each<[string, string[], Refusal | undefined, boolean]>([
-    ["10.0.0.1:6379", ["10.0.0.2", "10.0.0.1"], undefined, true],
-    ["10.0.0.1:6379", ["10.0.0.2"], undefined, false],
-    ["10.0.0.1:6379", ["10.0.0.2"], "connection", true],
-    ["10.0.0.1:6379", [], undefined, true],
-    ["[fd00::1]:6379", ["fd00::1"], undefined, true],
-    ["[fd00::1]:6379", ["fd00::2"], undefined, false],
-  ])(
-    "that fails confirms the server at %s, if the name has %j (refusal: %s): %s",
-    async (end, addresses, refusal, is) => {
-      const { link, world, read, probe } = behind("direct");
-      const answer = addresses.map((address) => ({ address, family: 4 }));
-      using _ = vi
-        .spyOn(dns, "lookup")
-        .mockImplementation((...all: unknown[]) =>
-          (all.at(-1) as (...reply: unknown[]) => void)(null, answer),
-        );
-      link.name = "moving.test:6379";
-      link.server.connection.way.ends = `addr=c:1 laddr=${end}`;
-      await resolvable({ host: "moving.test" }, new AbortController().signal);
-      await read();
-      world.reply = { ...FAILED, refusal };
-      expect((await probe()).fault).toBe(is ? undefined : "its name has another address now, and no route");
-    },
-  );
+  test.each([
+    [["10.0.0.1", "10.0.0.3"], ["10.0.0.2", "10.0.0.1"], true],
+    [["10.0.0.1"], ["10.0.0.2"], false],
+    [[], ["10.0.0.2"], true],
+  ])("that fails confirms the server, if the name had %j and has %j: %s", async (before, now, is) => {
+    const { link, world, read, probe } = behind("direct");
+    const answerOf = (addresses: string[]) => addresses.map((address) => ({ address, family: 4 }));
+    using _ = vi
+      .spyOn(dns, "lookup")
+      .mockImplementation((...all: unknown[]) =>
+        (all.at(-1) as (...reply: unknown[]) => void)(null, answerOf(now)),
+      );
+    link.name = "moving.test:6379";
+    Object.assign(link.probe, { addresses: answerOf(before) });
+    await resolvable({ host: "moving.test" }, new AbortController().signal);
+    await read();
+    world.reply = { ...FAILED, refusal: "connection" };
+    expect((await probe()).fault).toBe(is ? undefined : "its name has another address now, and no route");
+  });
 
   /** Each INFO shows one more refusal, and a replica that has acknowledged the stream as it was at the last. */
   function refusing(syncs: number) {
@@ -468,6 +462,21 @@ describe("Sentinels that watch a server", () => {
     ["if it has no subscriber", "direct", {}, { ...WATCHED, pubsub_channels: "0" }],
   ])("aren't looked for %s", async (_, route, options, fields) => {
     expect(await behind(route, options).read(fields)).toBeUndefined();
+  });
+
+  test("do so from its start, since it may be the old primary that has restarted", async () => {
+    const { world, read } = behind("fixed");
+    world.head = undefined;
+    expect(await read({ pubsub_channels: "1" })).toMatch(/^Sentinels watch it/);
+  });
+
+  test("do so until it restarts, also when they no longer reach it", async () => {
+    const { read } = behind("fixed");
+    await read(WATCHED);
+    expect([await read(REPLICA), await read(RESTARTED)]).toEqual([
+      expect.stringMatching(/^Sentinels/),
+      undefined,
+    ]);
   });
 
   test("are told from other subscribers by their channel", async () => {

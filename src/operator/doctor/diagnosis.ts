@@ -32,7 +32,7 @@ export interface ShardDiagnosis {
 
 /** Takes a test lock on each node, with a key that begins with `probePrefix`. */
 export async function diagnoseFleet(options: LockerOptions, probePrefix: string): Promise<ShardDiagnosis[]> {
-  await using onlooker = new Onlooker(options);
+  await using onlooker = new Onlooker(options, { triesNames: true });
   const groups = await onlooker.read();
   const lookNew = groups.every(
     ({ members, seeds }) =>

@@ -392,14 +392,18 @@ function checkAdmission(
   return {
     check: "admission",
     verdict: "warning",
-    detail:
-      head === undefined
-        ? "new: no client has locked on it yet, or all its data was deleted"
-        : "it may have lost data since its admission (restart, flush, failover, eviction)",
+    detail: whyUnadmitted(head, quarantine?.cause === "new-name"),
     advice: votesAtOnce
       ? "nothing to do: the first client admits the node, and with these options it votes at once"
       : `start a client: it admits the node, which begins its quarantine${shortcut}`,
   };
+}
+
+function whyUnadmitted(head: Head | undefined, isNameNew: boolean): string {
+  if (head === undefined) return "new: no client has locked on it yet, or all its data was deleted";
+  return isNameNew
+    ? "no client has reached it by this name yet; those with other names aren't affected"
+    : "it may have lost data since its admission (restart, flush, failover, eviction)";
 }
 
 function longestOf(found: Reading | undefined): string {

@@ -21,6 +21,7 @@ import { processIdIn } from "../run-id.ts";
 import { MAY_BE_FULL, mayBeFull } from "../session/diagnosis.ts";
 import { otherTrouble, type Trouble, troubleOf } from "../trouble.ts";
 import { Knock, knockAt } from "./knock.ts";
+import { addressesOf, hostIn } from "./name-lookups.ts";
 
 const MOVED = "its address leads to another server now";
 
@@ -46,6 +47,8 @@ export class AddressProbe {
   readonly kind = "address";
   /** The last process that the address has left while it still ran. */
   leftRunId: string | undefined;
+  /** Of its host name, when the session began. */
+  addresses: readonly { readonly address: string }[] = [];
   readonly #prober: Prober;
   readonly #unsent: UnsentProbes;
   readonly #clock: Clock;
@@ -69,6 +72,7 @@ export class AddressProbe {
   /** Call with each new session. The address may have moved since its dial began. */
   noteSession(dialledAt: Instant): void {
     this.#reachedAt = dialledAt;
+    this.addresses = addressesOf(hostIn(this.#prober.dialler.name));
   }
 
   reachedAgoMs(): number {

@@ -28,11 +28,14 @@ export async function routeOf(link: Link, serversPort: number): Promise<Route> {
   return isIP(endpoint.host) !== 0 || endpoint.host === "localhost" ? "fixed" : "direct";
 }
 
-/** Whether the name's last answer lacks the address of the open connection. False if either is unknown. */
-export function resolvesElsewhere(link: Link): boolean {
-  const connected = /laddr=\[?([^\]]+)\]?:\d+$/.exec(link.server?.connection.way.ends ?? "")?.[1];
-  const addresses = addressesOf(hostIn(link.name)).map(({ address }) => address);
-  return connected !== undefined && addresses.length > 0 && !addresses.includes(connected);
+/** Whether the name has none of the addresses that it had when the session was dialled. False if it wasn't resolved then. */
+export function resolvesElsewhere({ name, probe }: Link): boolean {
+  const [before = [], now] = [probe?.addresses, addressesOf(hostIn(name))];
+  return (
+    before.length > 0 &&
+    now.length > 0 &&
+    !before.some((one) => now.some(({ address }) => address === one.address))
+  );
 }
 
 /** Whether it names a host other than this machine. A local port, as of a sidecar or a tunnel, has no meaning for other clients. */

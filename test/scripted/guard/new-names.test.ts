@@ -62,6 +62,22 @@ test("init under a name lets its clients lock at once, also after init under ano
   ]);
 });
 
+test("a client without a guard dates its name for those with one", async () => {
+  const { scene } = behindNames(1);
+  await scene.join("trusting", { restartGuard: "trust" });
+  await scene.pass(11_000);
+  expect(await scene.locks(scene.start("strict"))).toBe(true);
+});
+
+test("M5: an idle client learns that its server has no replica, and outlasts a time without new connections", async () => {
+  const { scene, move } = behindNames(1);
+  const alice = await scene.join("alice");
+  await scene.pass(600_000);
+  scene.servers[1]?.kill();
+  move();
+  expect(await scene.locks(alice, 5_000)).toBe(true);
+});
+
 story(
   "C12: a process that knows only the stand-in quarantines the server to which the name returns",
   [1, 3],
