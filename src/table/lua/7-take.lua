@@ -109,8 +109,10 @@ if operation == 'take' then
   -- The refusal of a new lock for the sake of an earlier waiter (W3).
   local function defer(key, is_shared, place)
     local since = tonumber(match(place, '^%d+')) or math.huge
-    for _, other in ipairs(read_line(key)) do
-      if other.id ~= id and other.since < since then
+    for other in waiters_in(line_of(key)) do
+      if other.since >= since then
+        return
+      elseif other.id ~= id then
         if other.mode == 'X' or (other.mode == 'S' and not is_shared) then
           return 'reserved', other.owner, math.ceil((other.ends - now) / 1000)
         elseif other.mode == 'x' and readers_of(key) and tell(other, '') then
@@ -210,7 +212,7 @@ if operation == 'take' then
       wake(claim.key, kind == 'keep')
     end
     local count = 0
-    for _, other in ipairs(is_new and {} or read_line(claim.key)) do
+    for other in waiters_in(is_new and '' or line_of(claim.key)) do
       count = count + ((other.id == id or other.mode == 'w') and 0 or 1)
     end
     return count

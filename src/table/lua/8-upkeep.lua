@@ -94,7 +94,7 @@ function operations.sweep()
     local field = page[2][at]
     local is_reader = string.sub(field, 1, #READER) == READER
     if string.sub(field, 1, #LINE) == LINE then
-      set(field, #read_line(string.sub(field, #LINE + 1)) > 0 and get(field))
+      set(field, waiters_in(line_of(string.sub(field, #LINE + 1)))() and get(field) or false)
     elseif field ~= LISTS then
       local entry = read_entry(is_reader and match(field, '\n(.*)') or field, field)
       if
