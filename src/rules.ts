@@ -84,6 +84,8 @@ export const UNSLEWED = 0.01;
 export const DRIFT_FACTOR = 0.085;
 /** A longer mandate lengthens the quarantine after a failover; a shorter one must be renewed more often. */
 export const MANDATE_MS = 2_000;
+/** With less, nearly every request would need a new connection, and a busy client would get no lock. */
+const BRIEF_MS_MIN = 500;
 /** Redis expires a plain key on a grid of 1 ms, and each end of a TTL is rounded. */
 export const GRID_MS = 2;
 /** Without a window, a mark may be this far ahead. A smaller lead refuses servers with skewed clocks; a larger one delays more locks after a forced release. */
@@ -113,10 +115,20 @@ export function mandateMs({ driftFactor }: Pick<Terms, "driftFactor">): number {
   return MANDATE_MS * (1 - driftFactor);
 }
 
-/** The same where the next server may not know that it has replaced one: what a plain quarantine outlasts any lease by (M5). */
+/** What a plain quarantine outlasts any lease by, on a clock that isn't being slewed. */
+function spareMs(terms: Terms): number {
+  const waitedMs = (1 - Math.min(terms.driftFactor, UNSLEWED)) * terms.horizonMs - 2 * terms.clockWindowMs;
+  return waitedMs - GRID_MS - validityMs(terms.horizonMs, terms);
+}
+
+/** The mandate where the next server may not know that it has replaced one (M5). */
 export function briefMandateMs(terms: Terms): number {
-  const spareMs = (1 - Math.min(terms.driftFactor, UNSLEWED)) * terms.horizonMs - 2 * terms.clockWindowMs;
-  return Math.min(mandateMs(terms), spareMs - GRID_MS - validityMs(terms.horizonMs, terms));
+  return Math.min(mandateMs(terms), Math.max(BRIEF_MS_MIN, spareMs(terms)));
+}
+
+/** How much longer such a server's quarantine is, where a short horizon doesn't cover that mandate. */
+export function briefHandOverMs(terms: Terms): number {
+  return Math.ceil(Math.max(0, BRIEF_MS_MIN - spareMs(terms)) / (1 - UNSLEWED));
 }
 
 /** How much longer a successor's quarantine is. An address moves within `moveMs` of real time, and a server's clock may be fast (M2). */

@@ -253,7 +253,7 @@ test.each<[string, Address, Move, string, string, string]>([
     'this.#knownRoute === "direct" &&',
   ],
   ["one on an unused server", SIDECAR, AT_ONCE, WATCH, "|| !isUsed));", "));"],
-  ["one on a successor in use", OWN, PROMOTED, WATCH, "(handOverMs !== 0 ||", "("],
+  ["one on a successor in use", OWN, PROMOTED, WATCH, "(hasPredecessor === true ||", "("],
   ["a successor's wait for the mandate", HOST, SLOWLY, RULES, "return MANDATE_MS + ", "return "],
   ["its wait for a fast clock", HOST, SLOWLY, RULES, "moveMs / (1 - driftFactor)", "moveMs"],
   ["a promotion as a sign of a successor", HOST, PROMOTED, ADDRESS, "|| wasPromoted(info)", ""],

@@ -38,6 +38,7 @@ export const DEFINITIONS: Definitions = {
   },
   mandate: { in: "mandateMs(given)", where: { given: "terms" } },
   briefMandate: { in: "briefMandateMs(given)", where: { given: "terms" } },
+  briefHandOver: { in: "briefHandOverMs(given)", where: { given: "terms" } },
   "handOver(move)": { in: "handOverMs(moveMs, given)", where: { moveMs: "move", given: "terms" } },
   "isContested(until, valid)": {
     in: "isContested(contestedUntil, validUntil)",
@@ -150,7 +151,7 @@ export const CLAIMS: readonly Claim[] = [
       "her mandate covers her request": "aSentClock <= askedClock + briefMandate",
       "her clock isn't being slewed": "keepsUp(askedAt, askedClock, T, TClock, Math.min(rho, 0.01))",
       "the date is no earlier than a right clock": "isRight(readNow, readAt) && date >= readNow",
-      "i votes for Bob after its quarantine": "!isYoung(bNow, date)",
+      "i votes for Bob after its quarantine": "!isYoung(bNow, date + briefHandOver)",
       "his round has an earlier vote from a right clock": "isRight(hNow, hAt) && hAt <= T",
       "her round gives her a lease": "validity(aTtl) > 0",
       "the two votes lie within a window": "bNow <= hNow + W",

@@ -9,7 +9,7 @@ import { isRemote, isWatchedBySentinels, resolvesElsewhere, routeOf } from "../r
 import type { Confirmation, Denial } from "../redis/authority.ts";
 import type { Route } from "../redis/connection.ts";
 import type { Link } from "../redis/link.ts";
-import { briefMandateMs, handOverMs, mandateMs, type Terms } from "../rules.ts";
+import { briefHandOverMs, briefMandateMs, handOverMs, mandateMs, type Terms } from "../rules.ts";
 import { type Info, lackingIds, processOf, runIdOf, wasPromoted } from "../single/reading.ts";
 import { replicasIn } from "../single/replicas.ts";
 import { digestOf, type Head } from "../table/calls.ts";
@@ -78,14 +78,17 @@ export class ByAddress implements Source {
   get succession(): Succession | undefined {
     const terms = this.#terms;
     if (!this.#isSuccessor && this.#knownRoute === "fixed") return undefined;
-    const extraMs = this.#isSuccessor ? handOverMs(this.#settings.addressMoveMs, terms) : 0;
+    const extraMs = this.#isSuccessor
+      ? handOverMs(this.#settings.addressMoveMs, terms)
+      : briefHandOverMs(terms);
     return {
       key: this.#link.name,
       epoch: 0,
       needsOwnDate: this.#mayBeNewName,
       elsewhereUs: this.#leftUs - 1_000 * extraMs,
+      hasPredecessor: this.#isSuccessor,
       handOverMs: extraMs,
-      contestMs: extraMs || briefMandateMs(terms) / (1 - terms.driftFactor),
+      contestMs: this.#isSuccessor ? extraMs : briefMandateMs(terms) / (1 - terms.driftFactor),
     };
   }
 

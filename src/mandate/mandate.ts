@@ -20,14 +20,16 @@ export interface Succession {
   readonly needsOwnDate: boolean;
   /** By this server's clock: until then, no client can have reached it since the name last led elsewhere (C12). */
   readonly elsewhereUs?: number;
-  /** 0 if nothing shows a predecessor. */
+  /** False if nothing shows that it has replaced another primary. */
+  readonly hasPredecessor: boolean;
+  /** By this much its quarantine is longer. */
   readonly handOverMs: number;
   /** For how long after its date a predecessor may grant locks (M3). */
   readonly contestMs: number;
 }
 
 export function successionAfter(handOverMs: number, key?: string, epoch: number = 0): Succession {
-  return { key, epoch, needsOwnDate: epoch > 0, handOverMs, contestMs: handOverMs };
+  return { key, epoch, needsOwnDate: epoch > 0, hasPredecessor: true, handOverMs, contestMs: handOverMs };
 }
 
 /** Whoever names the primary: its address, its Sentinels or its cluster. */

@@ -339,7 +339,7 @@ export class Upkeep implements Peers, Watchable {
     voter.isDating = true;
     const { succession, text } = voter.table;
     this.#dated[voter.index] = `${voter.link.session} ${text}`;
-    if (!succession?.handOverMs || (await voter.mandate.confirmDate([])))
+    if (succession?.hasPredecessor !== true || (await voter.mandate.confirmDate([])))
       await this.#dateBy(clocks, voter, name, succession);
     voter.isDating = false;
     this.onChange();

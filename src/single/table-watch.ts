@@ -90,7 +90,7 @@ export class TableWatch {
 
   /** Returns whether the wait begins anew: for another incarnation, or for this one as a successor. */
   #noteName(head: Head | undefined, at: number): boolean {
-    const key = this.succession?.handOverMs === 0 ? undefined : this.succession?.key;
+    const key = this.succession?.hasPredecessor === true ? this.succession.key : undefined;
     if (head?.name !== this.head?.name) this.#begin(head);
     else if (key === this.#key) return false;
     [this.#seenAt, this.#servedMs, this.#key] = [at, 0, key];
@@ -117,9 +117,9 @@ export class TableWatch {
 
   /** Another client may have dated it by another name, before this one led to it (M2). */
   #dateIn({ dateUs, isUsed, names }: Head): number {
-    const { key, needsOwnDate, handOverMs } = this.succession ?? {};
+    const { key, needsOwnDate, hasPredecessor } = this.succession ?? {};
     if (key === undefined) return dateUs;
-    const needsOwn = needsOwnDate === true || (dateUs > 0 && (handOverMs !== 0 || !isUsed));
+    const needsOwn = needsOwnDate === true || (dateUs > 0 && (hasPredecessor === true || !isUsed));
     return names[digestOf(key)] ?? (needsOwn ? Infinity : dateUs);
   }
 

@@ -95,12 +95,17 @@ describe("a successor", () => {
   test("is any server once the user has set addressMoveMs, and waits for that on a fast clock", async () => {
     const { source, read } = behind("direct", { addressMoveMs: 915 });
     await read();
-    expect(source.succession).toEqual({ ...LOCAL, handOverMs: 3_000, contestMs: 3_000 });
+    expect(source.succession).toEqual({
+      ...LOCAL,
+      hasPredecessor: true,
+      handOverMs: 3_000,
+      contestMs: 3_000,
+    });
   });
 
   test("M3: may also be any other server at an address that can move, which is contested for a brief mandate", () => {
     expect([behind("direct").source.succession, behind("fixed").source.succession]).toEqual([
-      { ...LOCAL, handOverMs: 0, contestMs: expect.closeTo(BRIEF_MS / 0.915) },
+      { ...LOCAL, hasPredecessor: false, handOverMs: 0, contestMs: expect.closeTo(BRIEF_MS / 0.915) },
       undefined,
     ]);
   });

@@ -82,7 +82,14 @@ test("a voter that closes renews no mandate", async () => {
 });
 
 describe("an admission", () => {
-  const SUCCESSION = { key: "a", epoch: 0, needsOwnDate: false, handOverMs: 2_000, contestMs: 2_000 };
+  const SUCCESSION = {
+    key: "a",
+    epoch: 0,
+    needsOwnDate: false,
+    hasPredecessor: true,
+    handOverMs: 2_000,
+    contestMs: 2_000,
+  };
 
   test.each([
     [{}, "out unadmitted leases"],

@@ -209,12 +209,18 @@ describe("failovers", () => {
     [QUORUM, 551],
     [{ ...LONE, driftFactor: 0.001 }, 841],
     [{ ...LONE, horizonMs: 60_000 }, 1_830],
+    [{ ...LONE, horizonMs: 2_000 }, 500],
   ])(
     "M5: a brief mandate lasts as long as the horizon outlasts a lease, and no longer than others (%#)",
     (terms, ms) => {
       expect(rules.briefMandateMs(terms)).toBe(ms);
     },
   );
+
+  test("M5: where it is longer than that, the next server waits for the rest", () => {
+    const all = [LONE, QUORUM, { ...LONE, horizonMs: 2_000 }, { ...QUORUM, horizonMs: 2_000 }];
+    expect(all.map((terms) => rules.briefHandOverMs(terms))).toEqual([0, 0, 354, 405]);
+  });
 
   test("M2: a successor waits for a mandate, and for the address on a fast clock", () => {
     expect([0, 915, 5_000].map((ms) => rules.handOverMs(ms, LONE))).toEqual([2_000, 3_000, 7_465]);

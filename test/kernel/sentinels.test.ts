@@ -17,8 +17,30 @@ function sourceAt(epoch: number | undefined, moveMs = 0) {
 test.each([
   [0, "000", undefined],
   [undefined, "000", undefined],
-  [0, "0a0", { key: "locks 0", epoch: 0, needsOwnDate: false, handOverMs: 2_000, contestMs: 2_000 }],
-  [1, "000", { key: "locks 1", epoch: 1, needsOwnDate: true, handOverMs: 2_000, contestMs: 2_000 }],
+  [
+    0,
+    "0a0",
+    {
+      key: "locks 0",
+      epoch: 0,
+      needsOwnDate: false,
+      hasPredecessor: true,
+      handOverMs: 2_000,
+      contestMs: 2_000,
+    },
+  ],
+  [
+    1,
+    "000",
+    {
+      key: "locks 1",
+      epoch: 1,
+      needsOwnDate: true,
+      hasPredecessor: true,
+      handOverMs: 2_000,
+      contestMs: 2_000,
+    },
+  ],
 ])("at the epoch %s, a server with the earlier replication ID %s succeeds as %j", async (epoch, id, is) => {
   const source = sourceAt(epoch);
   const noted = source.noteReading(new Map([["master_replid2", id]]));

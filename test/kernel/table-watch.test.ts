@@ -174,6 +174,7 @@ describe("M2: a successor", () => {
       key: "a",
       epoch: 0,
       needsOwnDate: false,
+      hasPredecessor: true,
       handOverMs: 2_000,
       contestMs: 2_000,
       ...succession,
@@ -223,7 +224,7 @@ describe("M2: a successor", () => {
   ])(
     "that needs its own date (%s) in a head with %j waits with the cause %s",
     (needsOwnDate, head, cause) => {
-      const { see } = succeeding({ needsOwnDate, handOverMs: 0 });
+      const { see } = succeeding({ needsOwnDate, hasPredecessor: false, handOverMs: 0 });
       expect(see(0, named({ a: at(0) }, head)).quarantine).toMatchObject({ cause, endsAt: 10_007 });
     },
   );
@@ -251,7 +252,14 @@ describe("M2: a successor", () => {
     const head = named({ a: at(0), b: at(20_000) }, { isUsed: true });
     expect(see(20_000, head).incarnation).toMatchObject({ name: "one 1", isOld: true });
     expect(succeeding({ epoch: 1 }).see(0, head).quarantine?.cause).toBe("failover");
-    table.succession = { key: "b", epoch: 2, needsOwnDate: true, handOverMs: 2_000, contestMs: 2_000 };
+    table.succession = {
+      key: "b",
+      epoch: 2,
+      needsOwnDate: true,
+      hasPredecessor: true,
+      handOverMs: 2_000,
+      contestMs: 2_000,
+    };
     expect(see(20_000, head)).toMatchObject({
       incarnation: { name: "one 2", isOld: false },
       quarantine: { cause: "failover", endsAt: 32_007 },
@@ -285,7 +293,7 @@ describe("M2: a successor", () => {
     expect(table.dated(7)?.names).toEqual(namesOf(datesOf([...keys.slice(1), "a"])));
   });
 
-  const UNSEEN = { handOverMs: 0, contestMs: 1 };
+  const UNSEEN = { hasPredecessor: false, handOverMs: 0, contestMs: 1 };
 
   test("without a sign of a predecessor needs a date for its name only until it is used", () => {
     const dateOf = (head: object) => succeeding(UNSEEN).see(0, headOf(head)).head?.dateUs;
