@@ -49,6 +49,9 @@ interface ProcessInfo {
   readonly isStopped: boolean;
 }
 
+/** The pid and the start time of each. */
+export type Targets = readonly (readonly [number, number])[];
+
 export class JobProcesses {
   readonly #job: JobIdentity;
   /** The start time of the command, or without its pid of the watchdog. */
@@ -56,8 +59,12 @@ export class JobProcesses {
   /** The start time by pid of each process that got SIGTERM. Its parent may exit first, and leave no other trace of it. */
   readonly #terminated = new Map<number, number>();
 
-  constructor(job: JobIdentity) {
+  readonly #onTargets: (targets: Targets) => void;
+
+  /** `onTargets` runs before a SIGTERM. Holdfast and its watchdog tell each other, since either may have to finish the other's work. */
+  constructor(job: JobIdentity, onTargets: (targets: Targets) => void = () => {}) {
     this.#job = job;
+    this.#onTargets = onTargets;
     this.#started = readProcess(job.pid ?? process.pid)[0]?.started ?? 0;
   }
 
@@ -78,9 +85,16 @@ export class JobProcesses {
   sendToAll(signal: NodeJS.Signals): void {
     const { pid, hasOwnGroup } = this.#job;
     const others = this.living().filter((info) => info.pid !== pid && !(hasOwnGroup && info.group === pid));
-    if (signal === "SIGTERM") for (const info of others) this.#terminated.set(info.pid, info.started);
+    if (signal === "SIGTERM") {
+      this.remember(others.map((info) => [info.pid, info.started]));
+      this.#onTargets([...this.#terminated]);
+    }
     this.send(signal);
     for (const other of others) sendTo(other.pid, signal);
+  }
+
+  remember(targets: Targets): void {
+    for (const [pid, started] of targets) this.#terminated.set(pid, started);
   }
 
   /** A service manager signals one control group, which a process may have left (`systemd-run --scope`, `su -l`). */

@@ -111,7 +111,9 @@ export class Job {
     if (child.pid === undefined) return { code: await ended, isLost: false, isDone: false };
     const job = { pid: child.pid, hasOwnGroup, holder };
     guards.watchdog.watch(job);
-    return this.#supervise(new JobProcesses(job), printable(program), ended, guards);
+    const processes = new JobProcesses(job, (targets) => guards.watchdog.noteTargets(targets));
+    guards.watchdog.onTargets = (targets) => processes.remember(targets);
+    return this.#supervise(processes, printable(program), ended, guards);
   }
 
   async #supervise(

@@ -28,6 +28,7 @@ for (const signal of ["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGU
 const START_MS = 1_000;
 
 class Watch {
+  readonly processes: JobProcesses;
   readonly termination: Termination;
   readonly #isStarting: boolean;
   readonly #graces: Graces;
@@ -36,7 +37,8 @@ class Watch {
 
   constructor(job: JobIdentity, graces: Graces) {
     this.#isStarting = job.pid === undefined;
-    this.termination = new Termination(new JobProcesses(job), graces, () => send("acted"));
+    this.processes = new JobProcesses(job, (targets) => send({ targets }));
+    this.termination = new Termination(this.processes, graces, () => send("acted"));
     this.#graces = graces;
   }
 
@@ -81,7 +83,8 @@ process.on("message", (message: ToWatchdog) => {
     // Subtract the time that the message was in transit.
     const sentAt = clock.now() - (machineMs() - message.sentAtMs);
     watch?.setDeadline(sentAt + message.leftMs);
-  } else watch?.termination.startGrace();
+  } else if ("targets" in message) watch?.processes.remember(message.targets);
+  else watch?.termination.startGrace();
 });
 process.on("disconnect", () => {
   void (watch?.onParentExit() ?? Promise.resolve()).finally(() => process.exit());

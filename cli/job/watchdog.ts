@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 
-import { type JobIdentity, WATCHDOG_VARIABLE } from "./job-processes.ts";
+import { type JobIdentity, type Targets, WATCHDOG_VARIABLE } from "./job-processes.ts";
 import type { Graces } from "./grace.ts";
 
 export type ToWatchdog =
@@ -10,10 +10,11 @@ export type ToWatchdog =
   | { readonly job: JobIdentity; readonly graces: Graces }
   /** How much longer the command may live, from `sentAtMs`. */
   | { readonly leftMs: number; readonly sentAtMs: number }
+  | { readonly targets: Targets }
   /** The command got its SIGTERM. */
   | { readonly isTerminating: true };
 
-export type FromWatchdog = "ready" | "acted";
+export type FromWatchdog = "ready" | "acted" | { readonly targets: Targets };
 
 const SCRIPT_PATH = fileURLToPath(new URL("./watchdog-process.js", import.meta.url));
 
@@ -25,6 +26,8 @@ export interface WatchdogOptions extends Graces {
 export class Watchdog {
   /** Called when the watchdog has signalled the command. */
   onAction: () => void = () => {};
+  /** Called before that. */
+  onTargets: (targets: Targets) => void = () => {};
   readonly #options: WatchdogOptions;
   #process: ChildProcess | undefined;
   #job: JobIdentity | undefined;
@@ -58,6 +61,10 @@ export class Watchdog {
     this.#send({ leftMs: leftMs + this.#options.delayMs, sentAtMs: machineMs() });
   }
 
+  noteTargets(targets: Targets): void {
+    this.#send({ targets });
+  }
+
   noteSigterm(): void {
     this.#isTerminating = true;
     this.#send({ isTerminating: true });
@@ -83,6 +90,7 @@ export class Watchdog {
     };
     const handler = (message: FromWatchdog): void => {
       if (message === "acted") this.onAction();
+      else if (message !== "ready") this.onTargets(message.targets);
     };
     started.once("exit", forget).on("error", forget).on("message", handler);
     this.#process = started;

@@ -28,6 +28,9 @@ const TERMS = ["--key", "job", "--ttl", "5s", "--wait", "60s"];
 const WRITES = `while :; do echo $HOLDFAST_FENCE >> "$BOOK"; sleep 0.02; done`;
 const WAITS = `until [ -e "$BOOK.go" ]; do sleep 0.05; done`;
 const WRITES_TWENTY = `for i in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20; do echo $HOLDFAST_FENCE >> "$BOOK"; sleep 0.02; done`;
+/** Only its parent shows whose it is. */
+const RETITLED = `setsid perl -e '$0 = "worker"; $SIG{TERM} = "IGNORE"; my ($book, $fence) = @ENV{"BOOK", "HOLDFAST_FENCE"};
+     for (1 .. 30000) { open my $out, ">>", $book or exit; print $out "$fence\\n"; close $out; select undef, undef, undef, 0.02 }' & wait`;
 
 interface Scene {
   readonly first: RunningCli;
@@ -86,11 +89,7 @@ test.concurrent.each([
   ["ignores SIGTERM", `trap "" TERM; ${WRITES}`],
   ["runs in its own process group", `timeout -s KILL 600 sh -c 'trap "" TERM; ${WRITES}' & wait`],
   ["runs in its own session", `setsid sh -c 'trap "" TERM; ${WRITES}' & wait`],
-  [
-    "runs in its own session with a changed process title",
-    `setsid perl -e '$0 = "worker"; $SIG{TERM} = "IGNORE"; my ($book, $fence) = @ENV{"BOOK", "HOLDFAST_FENCE"};
-     for (1 .. 30000) { open my $out, ">>", $book or exit; print $out "$fence\\n"; close $out; select undef, undef, undef, 0.02 }' & wait`,
-  ],
+  ["runs in its own session with a changed process title", RETITLED],
   ["leaves an orphaned child", `(sh -c 'trap "" TERM; ${WRITES}' &); sleep 600`],
   [
     "runs under a nested holdfast run",
@@ -103,6 +102,22 @@ test.concurrent.each([
   expectOneAfterTheOther(fences());
   expect(await first.end()).toMatchObject({ code: 74, err: expect.stringContaining("not extended in time") });
 });
+
+test.concurrent(
+  "run kills a process that its watchdog has told to stop, and whose parent has obeyed",
+  async () => {
+    const { first, next, fences } = await start(`trap 'echo -1 >> "$BOOK"; exit' TERM; ${RETITLED}`, [
+      "--grace",
+      "2s",
+    ]);
+    first.child.kill("SIGSTOP");
+    await waitFor(() => fences().includes(-1), { what: "the watchdog has stopped the shell" });
+    first.child.kill("SIGCONT");
+    await next();
+    expectOneAfterTheOther(fences().filter((fence) => fence > 0));
+    expect((await first.end()).code).toBe(74);
+  },
+);
 
 test.concurrent.each([
   ["in its group", `(${WAITS}; ${WRITES_TWENTY}) &`],
