@@ -10,6 +10,7 @@ import { verify } from "../quorum/reads.ts";
 import { reportsOf } from "../quorum/reports.ts";
 import type { Round } from "../quorum/round.ts";
 import type { FleetContext } from "../quorum/shared.ts";
+import type { Answer } from "../single/voter.ts";
 import { outside } from "../support/callbacks.ts";
 import { quoted } from "../support/text.ts";
 import { PATIENCE_MS, retryMs } from "../waiting/patience.ts";
@@ -204,7 +205,7 @@ export class Renewal {
         round.isMisfit ||
         round.answers.every((answer) => answer !== undefined && "nowUs" in answer) ||
         (outlook === "quarantined" && !round.isPending) ||
-        (outlook === "votes" && round.answers.some((answer) => answer?.reason === "not-admitted"))
+        (outlook === "votes" && round.answers.some(isByCheck))
       )
         return ++refusals >= REFUSALS_MAX;
       return (
@@ -318,4 +319,12 @@ export class Renewal {
     const mostMs = ttlThatLastsMs(acquiredAt + maxHoldMs - clock.now(), settings);
     return storedTtlMs(Math.min(askedTtlMs, mostMs), settings) + lockDelayMs;
   }
+}
+
+/** A check of the server was due or under way. */
+function isByCheck(answer: Answer | undefined): boolean {
+  return (
+    answer?.reason === "not-admitted" ||
+    (answer?.reason === "withheld" && answer.standing?.kind === "recovering")
+  );
 }
