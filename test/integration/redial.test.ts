@@ -363,7 +363,8 @@ describe("a client library that gives up reconnecting", () => {
     cleanUp(() => sentinel.stop());
     const way = await startProxyAt(port, sentinel.port);
     cleanUp(() => way.close());
-    await isBack(made, node);
+    // A strict rival would refuse the address of a server that Sentinels watch.
+    await isBack(made, node, TRUST);
   });
 
   test("tries the next Sentinel if the first one hangs", async () => {

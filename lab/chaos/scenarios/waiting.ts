@@ -47,7 +47,8 @@ export const WAITING_SCENARIOS: readonly Scenario[] = [
     work: { ...ONE_TURN_EACH, sectionMs: [20, 40] },
     steps: [
       { once: { client: 1, has: "acquired", times: 2 }, fault: { do: "kill a client", clients: [1] } },
-      { once: { client: 2, has: "acquired" }, fault: { do: "start anew", clients: [1] } },
+      // The longest waiters go first, so any one client may have had all its turns by now.
+      { afterMs: 2_000, fault: { do: "start anew", clients: [1] } },
     ],
     afterMs: 6_000,
     expect: ALL_HAVE_TURNS,
