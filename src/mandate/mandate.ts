@@ -174,7 +174,7 @@ export class Mandate {
   get #dueAt(): Instant {
     const { lastsMs = Infinity } = this;
     const leadMs = LEAD_MS * Math.round(1 + (2 * this.#tookMs) / LEAD_MS);
-    const periodMs = Math.ceil(Math.min(RENEWAL_MS.most, Math.max(1, lastsMs / 2, lastsMs - leadMs)));
+    const periodMs = Math.ceil(Math.min(RENEWAL_MS.most, Math.max(lastsMs / 2, lastsMs - leadMs)));
     return (Math.floor((this.#held?.askedAt ?? -Infinity) / periodMs) + 1) * periodMs;
   }
 

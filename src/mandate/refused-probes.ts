@@ -117,7 +117,7 @@ export class RefusedProbes {
       this.#probes = "refused";
       return this.confirm(probe, isDeclared, isAlone);
     }
-    if (isAlone) return this.#ofLoneServer(reply, before);
+    if (isAlone) return this.#ofLoneServer(reply, before, isDeclared);
     const isCounted = await this.#hasCounted(reply.refusal, before, isDeclared);
     // The server doesn't say whose refusal it has counted. A probe of another question may have come before the address moved.
     const isHere = isCounted && this.#begun === ended + 1;
@@ -126,9 +126,9 @@ export class RefusedProbes {
   }
 
   /** A proxy may refuse a connection or a login by itself, but only a server answers a knock. */
-  async #ofLoneServer(reply: Denial, before: Sample | undefined): Promise<Denial> {
+  async #ofLoneServer(reply: Denial, before: Sample | undefined, isDeclared: boolean): Promise<Denial> {
     if (reply.refusal === "knock" && before?.countsErrors === true)
-      await this.#hasCounted("knock", before, false);
+      await this.#hasCounted("knock", before, isDeclared);
     return this.#probes === "elsewhere"
       ? { fault: `${ELSEWHERE}, and ${reply.fault}`, hasMoved: true }
       : reply;

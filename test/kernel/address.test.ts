@@ -303,6 +303,17 @@ describe("a server at a fixed address may have a replica", () => {
     expect(source.lastsMs).toBe(ms);
   });
 
+  test.each([
+    [{ dateUs: at(0) }, {}, true],
+    [{ dateUs: 0 }, {}, false],
+    [{ dateUs: at(0) }, { restartGuard: "trust" }, false],
+  ])("so with the head %j and %j, a quiet client must read and probe it: %s", async (head, options, must) => {
+    const { world, source, read } = behind("direct", options);
+    world.head = head;
+    await read();
+    expect(source.isUnsettled).toBe(must);
+  });
+
   test("which neither time nor a reading shows, but a probe after that reading", async () => {
     const { clock, world, source, read, probe } = behind("fixed");
     world.head = { dateUs: at(0) };
@@ -352,6 +363,11 @@ describe("a probe", () => {
     expect(results).toEqual([]);
     await clock.advance(1);
     expect(results).toEqual(counts ? [{ holds: expect.any(Function) }] : []);
+  });
+
+  test("before the first reading doesn't knock", async () => {
+    const { world, probe } = behind("direct");
+    expect([await probe(), world.knocks]).toEqual([{}, [false]]);
   });
 
   test("that has failed stops counting once the server shows a replica", async () => {

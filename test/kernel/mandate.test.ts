@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 
 import { VirtualClock } from "../../lab/sim/virtual-clock.ts";
-import { Mandate } from "../../src/mandate/mandate.ts";
+import { Mandate, successionAfter } from "../../src/mandate/mandate.ts";
 import type { Confirmation } from "../../src/redis/authority.ts";
 import type { Link } from "../../src/redis/link.ts";
 import { LONE } from "./table/server.ts";
@@ -50,6 +50,10 @@ async function confirmed(...given: Parameters<typeof named>) {
   all.source.asked.length = 0;
   return all;
 }
+
+test("M2: a successor without an epoch takes the date of a declared server", () => {
+  expect(successionAfter(2_000)).toMatchObject({ epoch: 0, needsOwnDate: false });
+});
 
 describe("a confirmation", () => {
   test("counts from its question, however late its reply is", async () => {

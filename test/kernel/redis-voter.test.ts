@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 
 import { ConnectionEndedError } from "../../src/redis/connection.ts";
-import type { RedisVoter } from "../../src/single/redis-voter.ts";
+import { RedisVoter } from "../../src/single/redis-voter.ts";
 import { Batch } from "../../src/single/voter.ts";
 import { FIELDS, TABLE } from "../../src/table/names.ts";
 import { Bridge } from "../../src/upgrade/bridge.ts";
@@ -809,6 +809,28 @@ test.each([
   site.instead.set("INFO", ENDED);
   expect(await site.voter.isUnchanged()).toBe(false);
 });
+
+test("M5: no INFO shows that while its address needs a probe", async () => {
+  const site = await Site.up();
+  site.source.isUnsettled = true;
+  expect(await site.during(() => site.voter.isUnchanged())).toEqual([]);
+  expect(await site.voter.isUnchanged()).toBe(false);
+});
+
+test.each([
+  ["db.test:6379", false, "db.test:6379"],
+  ["localhost:6379", false, undefined],
+  ["db.test:6379", true, undefined],
+])(
+  "M2: a client of %s (in a cluster: %s) stores its dates under the name %s",
+  (name, isOfCluster, address) => {
+    const { voter } = new Site(headOf(), {}, LONE, (link, peers, source) => {
+      Object.assign(link, { name, dialler: {} });
+      return new RedisVoter(link, 0, peers, isOfCluster ? source : undefined);
+    });
+    expect(voter.table.address).toBe(address);
+  },
+);
 
 test("a voter is doubted while its connection is", async () => {
   const site = await Site.up();

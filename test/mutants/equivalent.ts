@@ -80,7 +80,15 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
 
   // Mandates and clusters
   "ByAddress.#reachedUs": [[2, EARLY]],
-  "ByAddress.#mayHaveReplicas": [[2, EARLY]],
+  "Mandate.#tookMs": [[1, "1 ms is rounded away"]],
+  SAMPLES_MAX: [[2, "Only more samples are kept"]],
+  "RefusedProbes.#doubt": [[1, UNDEFINED]],
+  "RefusedProbes.noteReading": [
+    [3, "Only the memory changes: the next accepted probe finds the same counts"],
+  ],
+  "ByAddress.#isYoung": [[2, EARLY]],
+  "ByAddress.#isExcusing": [[1, SET_FIRST]],
+  "ByAddress.#isWatched": [[1, SET_FIRST]],
   "PrimaryVoter.#quarantineOf": [[2, EARLY]],
   "PrimaryVoter.#detour": [[2, NARROWED]],
   "SlotTables.#walk": [[1, "Twice 1 ms is below the least pause too"]],

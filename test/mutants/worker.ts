@@ -4,6 +4,7 @@
  * its runner. A test can open no socket and no file, and sees no real clock.
  */
 import { createRequire } from "node:module";
+import { isIP } from "node:net";
 import * as os from "node:os";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { compileFunction } from "node:vm";
@@ -185,6 +186,9 @@ function sandbox(vitest: object, time: TestTime, isOn: (site: number) => boolean
     "node:perf_hooks": { performance },
     "node:os": { ...os, uptime },
     "node:fs": uptimeFile(uptime),
+    "node:net": { isIP },
+    // For a test to replace.
+    "node:dns": { lookup: () => {} },
   };
   const load = async (file: string) => {
     const exports = { files: {} as Record<string, () => Promise<unknown>> };
