@@ -213,7 +213,10 @@ export class Cluster implements Fleets, Slots {
       stuckSlots(askNodes, clock, deadline, [signal, closing]),
     ]);
     primary.stuck = { slots, until: clock.coarseNow() + STUCK_SHOWN_MS };
-    return isReady && slots.length === 0;
+    // A quarantine may have ended during that question.
+    const mayVote =
+      isReady || (primary.fleet.outlook === "votes" && (await primary.fleet.ready(deadline, signal)));
+    return mayVote && slots.length === 0;
   }
 
   async #untilMapped(givesUp: () => boolean, deadline = Infinity, signal?: AbortSignal): Promise<void> {
@@ -228,7 +231,7 @@ export class Cluster implements Fleets, Slots {
     if (this.#isClosed) return;
     const { masters } = this.topology;
     const former = [...this.#primaries];
-    for (const master of masters) if (!this.#primaries.has(master)) this.#add(master);
+    for (const master of masters) if (!this.#primaries.has(master)) this.#add(master, former.length > 0);
     for (const slot of moved) {
       this.marks.forget(slot);
       this.#endYouth(slot);
@@ -244,14 +247,14 @@ export class Cluster implements Fleets, Slots {
     this.#change = new AbortController();
   }
 
-  #add(master: Member): void {
+  #add(master: Member, isLate: boolean): void {
     const fleet = new Fleet(this.shared, (own) => {
       const upkeep = new Upkeep(
         own,
         { name: "", nodes: [master.input] },
         (link, _, peers) => new PrimaryVoter(link, master, peers, this),
       );
-      return { ...upkeep.equipment, fleets: this };
+      return { ...upkeep.equipment, fleets: this, isLate };
     });
     const primary = { fleet, voter: fleet.voters[0] as PrimaryVoter };
     this.#primaries.set(master, primary);

@@ -43,6 +43,8 @@ export interface Equipment {
   readonly outbox?: Outbox;
   /** Its cluster. */
   readonly fleets?: Fleets;
+  /** It joins a locker that has opened, so each call waits for its first connection. */
+  readonly isLate?: boolean;
 }
 
 /**
@@ -59,8 +61,10 @@ export interface Pause {
   readonly noticedAt: Instant;
   /** The last known end. -Infinity until the client has reached its servers. */
   readonly endsAt: Instant;
-  /** Set during an outage, whose end is unknown, and once quarantines have followed each other for longer than a default wait. */
+  /** Set during an outage, whose end is unknown. */
   readonly outSince?: Instant | undefined;
+  /** Quarantines have followed each other for longer than a default wait, so a call waits for only one of them. */
+  readonly isEndless?: boolean | undefined;
 }
 
 /** A later end within this margin is the same quarantine, measured again. */
@@ -116,7 +120,8 @@ export class Fleet implements Fleets {
       outSince: settings.mode === "memory" ? undefined : now,
     };
     this.#context = shared.context;
-    const { voters, upkeep, outbox = new Outbox(voters, clock), fleets } = equip(this);
+    const { voters, upkeep, outbox = new Outbox(voters, clock), fleets, isLate } = equip(this);
+    this.#openedAt = isLate === true ? now : undefined;
     this.voters = voters;
     this.upkeep = upkeep;
     this.outbox = outbox;
@@ -351,14 +356,13 @@ export class Fleet implements Fleets {
     );
   }
 
-  /** Quarantines that follow each other for longer than a call waits are an outage. */
   #longerPause(now: Instant, endsAt: Instant): Pause {
     const incarnations = String(this.upkeep?.voters.map(({ table }) => table.head?.name));
     const first = (this.#quarantined ??= { since: now, incarnations });
     // The end of one quarantine may move too, with a client's clock or a longer horizon.
     const isEndless =
       incarnations !== first.incarnations && now - first.since > this.#context.settings.defaultWaitMs;
-    return { noticedAt: now, endsAt, outSince: isEndless ? first.since : undefined };
+    return { noticedAt: now, endsAt, isEndless };
   }
 
   #pauseAt(now: Instant): Pause {
@@ -369,9 +373,9 @@ export class Fleet implements Fleets {
     if (endsAt === Infinity) return { ...last, outSince: last.outSince ?? this.#heardAt(now) };
     if (this.#count(({ kind }) => kind === "votes") >= quorum) this.#quarantined = undefined;
     else if (endsAt > last.endsAt + SAME_END_MS) return this.#longerPause(now, endsAt);
-    else if (last.outSince !== undefined && last.outSince === this.#quarantined?.since) return last;
     if (last.outSince !== undefined && last.endsAt <= now) return { noticedAt: last.outSince, endsAt };
     // `init` ends a quarantine early.
-    return { noticedAt: last.noticedAt, endsAt: Math.min(endsAt, last.endsAt) };
+    const isEndless = last.isEndless === true && this.#quarantined !== undefined;
+    return { noticedAt: last.noticedAt, endsAt: Math.min(endsAt, last.endsAt), isEndless };
   }
 }

@@ -101,7 +101,9 @@ export class TableWatch {
   #moved({ dateUs, isUsed }: Head, nowUs: number, at: number): number | undefined {
     if (this.#terms.servers > 1 || !this.#terms.isGuarded || isUsed) return undefined;
     const movedUs = Math.round(nowUs - 1_000 * (this.isYoung ? at - this.#beganBy : this.#servedMs));
-    return (this.isYoung ? movedUs > dateUs + JUMP_US_MIN : movedUs < dateUs) ? movedUs : undefined;
+    // This client's clock may be slow.
+    const leastUs = dateUs + JUMP_US_MIN + this.#terms.driftFactor * (nowUs - dateUs);
+    return (this.isYoung ? movedUs > leastUs : movedUs < dateUs) ? movedUs : undefined;
   }
 
   /** The head to store, so that this client finds that date. `init` dates all names. */

@@ -68,8 +68,8 @@ export function startOf(
   { defaultWaitMs }: Timeouts,
 ): Instant {
   if (isBounded || pause === undefined) return began;
-  const isIgnored = pause.noticedAt > began + WAITS_MAX * Math.max(defaultWaitMs, waitMs);
-  return isIgnored ? began : Math.max(began, pause.endsAt);
+  const patientMs = pause.isEndless === true ? 0 : WAITS_MAX * Math.max(defaultWaitMs, waitMs);
+  return pause.noticedAt > began + patientMs ? began : Math.max(began, pause.endsAt);
 }
 
 /** When a call gives up that finds too few servers to vote. `askedAt`: when it first found that. */
@@ -84,8 +84,9 @@ export function patienceEnd(
   if (isBounded && !once) return bound;
   const holderMs = once ? 0 : waitMs;
   const start = startOf({ began, waitMs: holderMs, isBounded: false }, pause, settings);
+  const isOvertaken = pause?.isEndless === true && pause.noticedAt > began;
   if (outlook === "quarantined")
-    return start < bound ? Math.min(bound, start + holderMs + settings.defaultWaitMs) : began;
+    return start < bound && !isOvertaken ? Math.min(bound, start + holderMs + settings.defaultWaitMs) : began;
   const since = Math.min(pause?.outSince ?? Infinity, Math.max(askedAt, start + holderMs));
   return Math.min(bound, since + outageMs);
 }

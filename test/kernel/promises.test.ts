@@ -230,12 +230,13 @@ describe.each([
     expect(lease.isHeld()).toBe(true);
   });
 
-  test("a call fails promptly once quarantines have followed each other for longer than a default wait", async () => {
+  test("once quarantines have followed each other for longer than a default wait, a call waits for only one", async () => {
     const { site, simulation, bob } = await start();
     await simulation.run(bob.locker.using("other", () => {}));
+    let next: { cancel(): void } | undefined;
     const flush = () => {
       for (const server of site.servers) server.flush();
-      simulation.clock.at(simulation.clock.now() + 3_000, flush);
+      next = simulation.clock.at(simulation.clock.now() + 3_000, flush);
     };
     flush();
     await simulation.run(reasonOf(bob.locker.acquire(KEY)), 120_000);
@@ -243,7 +244,10 @@ describe.each([
     expect(await simulation.run(reasonOf(bob.locker.acquire(KEY)))).toMatchObject({
       code: "QUORUM_UNREACHABLE",
     });
-    expect(simulation.clock.now() - askedAt).toBeLessThan(1_000);
+    expect(simulation.clock.now() - askedAt).toBeLessThan(3_600);
+    next?.cancel();
+    await simulation.pass(1_000);
+    expect(await simulation.run(bob.locker.using(KEY, () => "held"))).toBe("held");
   });
 
   test("after all clocks step back, fences go on rising, and only a quorum's locks wait", async () => {

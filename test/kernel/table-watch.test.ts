@@ -103,14 +103,14 @@ test("C9: a longer horizon lengthens the quarantine, unless a lone server has se
   expect(see(10_000, headOf({ isUsed: true })).isYoung).toBe(false);
 });
 
-test("C8: a jump that the client has seen shortens no quarantine, and moves the date once it exceeds 500 ms", () => {
+test("C8: a jump that the client has seen shortens no quarantine, and moves the date once it exceeds 500 ms and the drift", () => {
   expect(watching().see(1_000, headOf(), 60_000)).toMatchObject({
     quarantine: { endsAt: 10_007 },
     movedDateUs: at(60_000),
   });
-  expect([500, 501].map((aheadMs) => watching().see(1_000, headOf(), aheadMs).movedDateUs)).toEqual([
+  expect([639, 640].map((aheadMs) => watching().see(1_000, headOf(), aheadMs).movedDateUs)).toEqual([
     undefined,
-    at(501),
+    at(640),
   ]);
   expect(watching().see(1_000, headOf({ isUsed: true }), 60_000).movedDateUs).toBeUndefined();
   const { see } = watching();
