@@ -23,7 +23,7 @@ async function passedOn() {
   return { node: node!, lock, release };
 }
 
-test("T3: its first holder's confirmation doesn't bring it back", async () => {
+test("T3: its first holder's confirmation doesn't bring it back", { tags: ["slow"] }, async () => {
   const { node, lock, release } = await passedOn();
   await release();
   await waitFor(() => !lock.lease.isHeld(), { what: "its first holder has noticed" });

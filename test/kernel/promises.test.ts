@@ -31,19 +31,23 @@ describe.each([
     expect(bob.locker.nodes().map(({ state }) => state)).toEqual(site.servers.map(() => "admitted"));
   });
 
-  test("W4: 200 waiters get their keys within 1.5 times 700 ms, although every notice is lost", async () => {
-    const { site, simulation, alice, bob } = await start();
-    const keys = Array.from({ length: 200 }, (_, index) => `k${index}`);
-    const held = await simulation.run(Promise.all(keys.map((key) => alice.locker.acquire(key))));
-    const served = Promise.all(keys.map((key) => bob.locker.acquire(key)));
-    await simulation.pass(2_000);
-    for (const server of site.servers)
-      server.noticeWeather = { lossChance: 1, doublingChance: 0, delayMsMax: 0 };
-    await simulation.run(Promise.all(held.map((lease) => lease.release())));
-    const releasedAt = simulation.clock.now();
-    await simulation.run(served);
-    expect(simulation.clock.now() - releasedAt).toBeLessThan(1.5 * 700 + 10);
-  });
+  test(
+    "W4: 200 waiters get their keys within 1.5 times 700 ms, although every notice is lost",
+    { tags: ["slow"] },
+    async () => {
+      const { site, simulation, alice, bob } = await start();
+      const keys = Array.from({ length: 200 }, (_, index) => `k${index}`);
+      const held = await simulation.run(Promise.all(keys.map((key) => alice.locker.acquire(key))));
+      const served = Promise.all(keys.map((key) => bob.locker.acquire(key)));
+      await simulation.pass(2_000);
+      for (const server of site.servers)
+        server.noticeWeather = { lossChance: 1, doublingChance: 0, delayMsMax: 0 };
+      await simulation.run(Promise.all(held.map((lease) => lease.release())));
+      const releasedAt = simulation.clock.now();
+      await simulation.run(served);
+      expect(simulation.clock.now() - releasedAt).toBeLessThan(1.5 * 700 + 10);
+    },
+  );
 
   test("T1: a server that evicts every key has lost its data, and says why", async () => {
     const { site, simulation, alice, bob } = await start();
@@ -347,19 +351,23 @@ test("C3: a lone server that has served its quarantine locks at once, although i
   expect(await simulation.run(locker.attempt(KEY, { waitMs: 100 }))).toMatchObject({ outcome: "acquired" });
 });
 
-test("C9: a long lock of the facade lengthens no quarantine half an hour later, although shorter ones have followed", async () => {
-  const { simulation, servers } = new Site(3, {});
-  const locker = simulation.startHost("alice").createLocker({}, { guardsAsRedlock: true });
-  await simulation.run(locker.init());
-  for (const ttlMs of [200_000, ...Array<number>(100).fill(20_000)]) {
-    await simulation.run(locker.using(KEY, { ttlMs }, () => {}));
-    await simulation.pass(18_000);
-  }
-  for (const server of servers) server.flush();
-  const lostAt = simulation.clock.now();
-  await simulation.run(locker.acquire(KEY, { waitMs: 900_000 }));
-  expect(simulation.clock.now() - lostAt).toBeCloseTo(20_000, -3.5);
-});
+test(
+  "C9: a long lock of the facade lengthens no quarantine half an hour later, although shorter ones have followed",
+  { tags: ["slow"] },
+  async () => {
+    const { simulation, servers } = new Site(3, {});
+    const locker = simulation.startHost("alice").createLocker({}, { guardsAsRedlock: true });
+    await simulation.run(locker.init());
+    for (const ttlMs of [200_000, ...Array<number>(100).fill(20_000)]) {
+      await simulation.run(locker.using(KEY, { ttlMs }, () => {}));
+      await simulation.pass(18_000);
+    }
+    for (const server of servers) server.flush();
+    const lostAt = simulation.clock.now();
+    await simulation.run(locker.acquire(KEY, { waitMs: 900_000 }));
+    expect(simulation.clock.now() - lostAt).toBeCloseTo(20_000, -3.5);
+  },
+);
 
 test.each([9_500, HOUR_MS])(
   "C8: a jump of %i ms ends no quarantine that another client has dated",

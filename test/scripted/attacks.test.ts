@@ -133,15 +133,19 @@ describe("T2: no client shortens another client's quarantine", () => {
     await expectGuarded(here);
   });
 
-  it("a holdfast/redlock client that starts after a full flush doesn't shorten a strict client's quarantine", async () => {
-    const here = await fleet("facade", 3, { ttlMs: 10_000 });
-    const { simulation, a, b } = here;
-    const held = await simulation.run(a.locker.acquire("k", { autoExtend: false }));
-    for (const each of simulation.servers) each.flush();
-    const facade = simulation.start("facade", FACADE);
-    await simulation.run(facade.locker.acquire("other"));
-    await expectExclusion(here, held, b.locker.acquire("k", { waitMs: 1_000 }));
-  });
+  it(
+    "a holdfast/redlock client that starts after a full flush doesn't shorten a strict client's quarantine",
+    { tags: ["slow"] },
+    async () => {
+      const here = await fleet("facade", 3, { ttlMs: 10_000 });
+      const { simulation, a, b } = here;
+      const held = await simulation.run(a.locker.acquire("k", { autoExtend: false }));
+      for (const each of simulation.servers) each.flush();
+      const facade = simulation.start("facade", FACADE);
+      await simulation.run(facade.locker.acquire("other"));
+      await expectExclusion(here, held, b.locker.acquire("k", { waitMs: 1_000 }));
+    },
+  );
 });
 
 describe("T1: a node that lost no data is not quarantined", () => {
@@ -194,6 +198,7 @@ describe("C9: the quarantine depends on the TTLs in use", () => {
 describe("a release leaves no lock behind", () => {
   it.each(["growth", "everything"] as const)(
     "a late acquire leaves no lock, even if the server refused writes during its release (%s)",
+    { tags: ["slow"] },
     async (refusal) => {
       for (let seed = 1; seed <= 8; seed++) {
         const here = await fleet(`${refusal} ${seed}`, 1, { mode: "single", ttlMs: 30_000 });
@@ -217,23 +222,27 @@ describe("a release leaves no lock behind", () => {
 });
 
 describe("a hung node doesn't delay contenders", () => {
-  it("one of four contenders gets a free key within a few round trips while a node hangs", async () => {
-    const tookMs: number[] = [];
-    for (let seed = 1; seed <= 20; seed++) {
-      const here = await fleet(`split ${seed}`, 3, { ttlMs: 10_000 });
-      const { simulation, a, b } = here;
-      const others = ["c", "d"].map((name) => simulation.start(name, { ttlMs: 10_000 }));
-      await simulation.run(Promise.all([a, b, ...others].map(({ locker }) => locker.ready())));
-      await simulation.pass(100); // Their list is in use by now, so no lock waits for its check (C10).
-      server(here, "n3").pause();
-      await simulation.pass(1000);
-      const began = simulation.clock.now();
-      const asked = [a, b, ...others].map(({ locker }) => locker.acquire("k", { waitMs: 5_000 }));
-      await simulation.run(Promise.race(asked));
-      tookMs.push(simulation.clock.now() - began);
-    }
-    expect(Math.max(...tookMs)).toBeLessThan(50);
-  });
+  it(
+    "one of four contenders gets a free key within a few round trips while a node hangs",
+    { tags: ["slow"] },
+    async () => {
+      const tookMs: number[] = [];
+      for (let seed = 1; seed <= 20; seed++) {
+        const here = await fleet(`split ${seed}`, 3, { ttlMs: 10_000 });
+        const { simulation, a, b } = here;
+        const others = ["c", "d"].map((name) => simulation.start(name, { ttlMs: 10_000 }));
+        await simulation.run(Promise.all([a, b, ...others].map(({ locker }) => locker.ready())));
+        await simulation.pass(100); // Their list is in use by now, so no lock waits for its check (C10).
+        server(here, "n3").pause();
+        await simulation.pass(1000);
+        const began = simulation.clock.now();
+        const asked = [a, b, ...others].map(({ locker }) => locker.acquire("k", { waitMs: 5_000 }));
+        await simulation.run(Promise.race(asked));
+        tookMs.push(simulation.clock.now() - began);
+      }
+      expect(Math.max(...tookMs)).toBeLessThan(50);
+    },
+  );
 });
 
 describe("T4: clocks that run ahead, and are corrected when a key has long been idle", () => {
@@ -712,34 +721,38 @@ describe("C3: the marker records the TTL that a node may have lost", () => {
 });
 
 describe("T2: an acquire in flight while markers are read", () => {
-  it("a quarantine covers a long lock whose acquire was still in flight when the markers were read", async () => {
-    const terms = {
-      ttlMs: 4_000,
-      maxTtlMs: 60_000,
-      quarantineTtlMs: 4_000,
-      clockWindowMs: 400,
-      nodeTimeoutMs: 1_000,
-    };
-    for (let seed = 0; seed < extent(6, 20); seed++) {
-      const here = await fleet(`on its way ${seed}`, 3, terms);
-      const { simulation, a, b } = here;
-      await simulation.pass(1_000);
-      // a cannot reach n3. n1 grants and loses its data before the same request reaches n2.
-      simulation.network.cut("a", "n3");
-      simulation.network.distanceMs.set("n2", 380);
-      const acquiring = outcomeOf(a.locker.acquire("k", { ttlMs: 60_000, autoExtend: false }));
-      await simulation.pass(1);
-      simulation.network.distanceMs.clear();
-      simulation.server("n1").kill();
-      simulation.server("n1").start("nothing");
-      b.disconnect("n1");
-      while (simulation.server("n2").get("k") === undefined) await simulation.pass(1);
-      simulation.server("n2").pause();
-      const held = await simulation.run(acquiring);
-      if (typeof held === "string") continue;
-      await expectExclusion(here, held, b.locker.acquire("k", { waitMs: 20_000 }));
-    }
-  });
+  it(
+    "a quarantine covers a long lock whose acquire was still in flight when the markers were read",
+    { tags: ["slow"] },
+    async () => {
+      const terms = {
+        ttlMs: 4_000,
+        maxTtlMs: 60_000,
+        quarantineTtlMs: 4_000,
+        clockWindowMs: 400,
+        nodeTimeoutMs: 1_000,
+      };
+      for (let seed = 0; seed < extent(6, 20); seed++) {
+        const here = await fleet(`on its way ${seed}`, 3, terms);
+        const { simulation, a, b } = here;
+        await simulation.pass(1_000);
+        // a cannot reach n3. n1 grants and loses its data before the same request reaches n2.
+        simulation.network.cut("a", "n3");
+        simulation.network.distanceMs.set("n2", 380);
+        const acquiring = outcomeOf(a.locker.acquire("k", { ttlMs: 60_000, autoExtend: false }));
+        await simulation.pass(1);
+        simulation.network.distanceMs.clear();
+        simulation.server("n1").kill();
+        simulation.server("n1").start("nothing");
+        b.disconnect("n1");
+        while (simulation.server("n2").get("k") === undefined) await simulation.pass(1);
+        simulation.server("n2").pause();
+        const held = await simulation.run(acquiring);
+        if (typeof held === "string") continue;
+        await expectExclusion(here, held, b.locker.acquire("k", { waitMs: 20_000 }));
+      }
+    },
+  );
 });
 
 describe("regressions from the simulation's pace variant", () => {

@@ -237,40 +237,44 @@ test("if the thread ends, the holder is told at once, and keeps the rest of its 
   expect(await simulation.run(lease.release())).toMatchObject({ outcome: "uncertain" });
 });
 
-test("whatever stands still, dies or is cut off, the main thread knows before a rival has the key", async () => {
-  const ms = fc.integer({ min: 1, max: 240 }).map((steps) => 50 * steps);
-  const kinds = [
-    "block",
-    "stop thread",
-    "suspend",
-    "kill thread",
-    "cut",
-    "heal",
-    "flush",
-    "step wall",
-  ] as const;
-  const faults = fc.array(fc.tuple(fc.constantFrom(...kinds), ms), { minLength: 1, maxLength: 5 });
-  const calls = fc.constantFrom({}, { ttlMs: 60_000 }, { ttlMs: 2_000 }, { maxHoldMs: 7_000 });
-  const property = fc.property(fc.constantFrom(1, 3), calls, faults, async (nodes, call, script) => {
-    const { site, simulation, alice, rivalsTurn, take } = await scene(nodes);
-    const lease = await take({ ...call, maxBlockMs: 8_000 });
-    void rivalsTurn();
-    const check = () => expect(site.leases.length > 0 && lease.isHeld()).toBe(false);
-    for (const [kind, forMs] of script) {
-      const threads = [alice.main, alice.thread];
-      if (kind === "stop thread") alice.thread.stop(forMs);
-      if (kind === "suspend") for (const each of threads) each.suspend(forMs);
-      if (kind === "step wall") for (const each of threads) each.stepWall(forMs - 6_000);
-      if (kind === "kill thread") alice.killThread();
-      if (kind === "cut" || kind === "heal") site[kind]("alice", ...simulation.servers);
-      if (kind === "flush") for (const server of simulation.servers) server.flush();
-      await alice.block(forMs, check);
-      if (kind !== "block") await simulation.pass(2);
-    }
-    await alice.block(20_000, check);
-  });
-  await fc.assert(property, { numRuns: 60 });
-});
+test(
+  "whatever stands still, dies or is cut off, the main thread knows before a rival has the key",
+  { tags: ["slow"] },
+  async () => {
+    const ms = fc.integer({ min: 1, max: 240 }).map((steps) => 50 * steps);
+    const kinds = [
+      "block",
+      "stop thread",
+      "suspend",
+      "kill thread",
+      "cut",
+      "heal",
+      "flush",
+      "step wall",
+    ] as const;
+    const faults = fc.array(fc.tuple(fc.constantFrom(...kinds), ms), { minLength: 1, maxLength: 5 });
+    const calls = fc.constantFrom({}, { ttlMs: 60_000 }, { ttlMs: 2_000 }, { maxHoldMs: 7_000 });
+    const property = fc.property(fc.constantFrom(1, 3), calls, faults, async (nodes, call, script) => {
+      const { site, simulation, alice, rivalsTurn, take } = await scene(nodes);
+      const lease = await take({ ...call, maxBlockMs: 8_000 });
+      void rivalsTurn();
+      const check = () => expect(site.leases.length > 0 && lease.isHeld()).toBe(false);
+      for (const [kind, forMs] of script) {
+        const threads = [alice.main, alice.thread];
+        if (kind === "stop thread") alice.thread.stop(forMs);
+        if (kind === "suspend") for (const each of threads) each.suspend(forMs);
+        if (kind === "step wall") for (const each of threads) each.stepWall(forMs - 6_000);
+        if (kind === "kill thread") alice.killThread();
+        if (kind === "cut" || kind === "heal") site[kind]("alice", ...simulation.servers);
+        if (kind === "flush") for (const server of simulation.servers) server.flush();
+        await alice.block(forMs, check);
+        if (kind !== "block") await simulation.pass(2);
+      }
+      await alice.block(20_000, check);
+    });
+    await fc.assert(property, { numRuns: 60 });
+  },
+);
 
 test("maxHoldMs frees the key of a blocked holder", async () => {
   const { simulation, alice, rivalsTurn, take } = await scene();

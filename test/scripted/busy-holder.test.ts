@@ -54,14 +54,18 @@ test.each([[[150]], [[300]], [[1_000]], [[2_000]], [[40, 700, 260, 1_900]]])(
   },
 );
 
-test("a process that becomes busy keeps its lease after its prompt readings have aged", async () => {
-  const { simulation, work, hold, blames } = await start();
-  const holding = hold(900_000).catch(String);
-  await simulation.pass(1_000);
-  work([300]);
-  await simulation.pass(900_000);
-  expect([await simulation.run(holding), blames]).toEqual(["held", []]);
-});
+test(
+  "a process that becomes busy keeps its lease after its prompt readings have aged",
+  { tags: ["slow"] },
+  async () => {
+    const { simulation, work, hold, blames } = await start();
+    const holding = hold(900_000).catch(String);
+    await simulation.pass(1_000);
+    work([300]);
+    await simulation.pass(900_000);
+    expect([await simulation.run(holding), blames]).toEqual(["held", []]);
+  },
+);
 
 test.each([true, false])("a busy process admits new servers by itself (with init: %s)", async (declares) => {
   const { simulation, locker, work, hold, blames } = await start(false);
@@ -116,9 +120,13 @@ async function holdUnderMandates(stepMs: number, phaseMs: number) {
   return [await simulation.run(holding), blames];
 }
 
-test.each([1_000, 1_700])("steps of %i ms cost no lease on servers that need mandates", async (stepMs) => {
-  for (const phaseMs of PHASES_MS) expect(await holdUnderMandates(stepMs, phaseMs)).toEqual(["held", []]);
-});
+test.each([1_000, 1_700])(
+  "steps of %i ms cost no lease on servers that need mandates",
+  { tags: ["slow"] },
+  async (stepMs) => {
+    for (const phaseMs of PHASES_MS) expect(await holdUnderMandates(stepMs, phaseMs)).toEqual(["held", []]);
+  },
+);
 
 test("steps that leave no time for a mandate cost the lease, and blame no server", async () => {
   for (const phaseMs of PHASES_MS)

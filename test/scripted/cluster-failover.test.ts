@@ -31,27 +31,31 @@ function startCluster() {
   return { site, simulation, cluster };
 }
 
-test("the winner of an election grants no lock while no other primary has heard of its win", async () => {
-  const { site, simulation, cluster } = startCluster();
-  const [n1, n2, n3, n4] = site.servers;
-  const lease = await site.take(await site.open("alice"));
-  cluster.failOver(n1, () => site.cut("n4", ...site.servers.filter((server) => server !== n4)));
-  await site.watch(10, lease);
-  // Bob reaches only n4, whose copy of Alice's lock expires.
-  site.cut("bob", n1, n2, n3);
-  void site.ask(site.start("bob", { knows: ["n4:6379"] }));
-  await site.watch(6_000, lease);
-  const meanwhile = {
-    primaries: [n1, n4].filter(({ isReplica }) => !isReplica).length,
-    isHeld: lease.isHeld(),
-  };
-  simulation.network.healAll();
-  await site.watch(6_000);
-  site.expectOneHolderAtATime();
-  expect(meanwhile).toEqual({ primaries: 2, isHeld: true });
-});
+test(
+  "the winner of an election grants no lock while no other primary has heard of its win",
+  { tags: ["slow"] },
+  async () => {
+    const { site, simulation, cluster } = startCluster();
+    const [n1, n2, n3, n4] = site.servers;
+    const lease = await site.take(await site.open("alice"));
+    cluster.failOver(n1, () => site.cut("n4", ...site.servers.filter((server) => server !== n4)));
+    await site.watch(10, lease);
+    // Bob reaches only n4, whose copy of Alice's lock expires.
+    site.cut("bob", n1, n2, n3);
+    void site.ask(site.start("bob", { knows: ["n4:6379"] }));
+    await site.watch(6_000, lease);
+    const meanwhile = {
+      primaries: [n1, n4].filter(({ isReplica }) => !isReplica).length,
+      isHeld: lease.isHeld(),
+    };
+    simulation.network.healAll();
+    await site.watch(6_000);
+    site.expectOneHolderAtATime();
+    expect(meanwhile).toEqual({ primaries: 2, isHeld: true });
+  },
+);
 
-test("a lease outlives the failover of its slot, beside a rival", async () => {
+test("a lease outlives the failover of its slot, beside a rival", { tags: ["slow"] }, async () => {
   const { site, cluster } = startCluster();
   const alice = await site.open("alice", { ttlMs: 10_000, quarantineTtlMs: 10_000 });
   const lease = await site.take(alice, { autoExtend: true });

@@ -28,13 +28,17 @@ test.each<[number[], SimLockerOptions]>([
   [[1, 2, 330, 350, 410], {}],
   [[1, 130, 140], { clockWindowMs: 50, ttlMs: 1_000, nodeTimeoutMs: 200 }],
   [[1, 400, 420], { clockWindowMs: 300, nodeTimeoutMs: 250 }],
-])("at %j ms with %j, every server may vote, and a lease lasts", async (trips, options) => {
-  const { simulation, locker, said, states } = await quorumAt(trips, options);
-  expect([await said(locker.ready()), await said(locker.using("k", () => {}))]).toEqual(["works", "works"]);
-  const lease = await simulation.run(locker.acquire("k", { autoExtend: true }));
-  await simulation.pass(30_000);
-  expect([lease.isHeld(), ...new Set(states())]).toEqual([true, "admitted"]);
-});
+])(
+  "at %j ms with %j, every server may vote, and a lease lasts",
+  { tags: ["slow"] },
+  async (trips, options) => {
+    const { simulation, locker, said, states } = await quorumAt(trips, options);
+    expect([await said(locker.ready()), await said(locker.using("k", () => {}))]).toEqual(["works", "works"]);
+    const lease = await simulation.run(locker.acquire("k", { autoExtend: true }));
+    await simulation.pass(30_000);
+    expect([lease.isHeld(), ...new Set(states())]).toEqual([true, "admitted"]);
+  },
+);
 
 test("a server beyond only the default node timeout votes when a single try is repeated", async () => {
   const { locker, said } = await quorumAt([1, 400, 420], { clockWindowMs: 300 });
@@ -49,6 +53,7 @@ test.each([
   { direction: "replies", ms: 190 },
 ])(
   "a running client goes on when its $direction take $ms ms longer, and after that ends",
+  { tags: ["slow"] },
   async ({ direction, ms }) => {
     const { simulation, locker, said } = await quorumAt([1, 1, 1]);
     const lease = await simulation.run(locker.acquire("held", { autoExtend: true }));

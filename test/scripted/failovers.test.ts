@@ -86,33 +86,41 @@ describe.each([BY_SENTINEL, BY_ADDRESS])("failover discovered by %s", (name) => 
     expect(detailOf(first)).toMatch(/^no mandate: (0 of 3 Sentinels name n1:6379|a new connection)/);
   });
 
-  test("a trust client that uses the new primary early doesn't shorten its quarantine for strict clients", async () => {
-    const { simulation, set, b, first, violations, start, take, nameAll } = await site(name);
-    await take(first);
-    b.promote();
-    await simulation.run(start("tool", { restartGuard: "trust", knows: ["n2"] }).locker.ready());
-    await simulation.pass(20_000);
-    for (const other of [b, ...set.sentinels]) simulation.network.cut("first", other.name);
-    nameAll(b, 1);
-    await take(start("second"));
-    expectNone(violations);
-  });
+  test(
+    "a trust client that uses the new primary early doesn't shorten its quarantine for strict clients",
+    { tags: ["slow"] },
+    async () => {
+      const { simulation, set, b, first, violations, start, take, nameAll } = await site(name);
+      await take(first);
+      b.promote();
+      await simulation.run(start("tool", { restartGuard: "trust", knows: ["n2"] }).locker.ready());
+      await simulation.pass(20_000);
+      for (const other of [b, ...set.sentinels]) simulation.network.cut("first", other.name);
+      nameAll(b, 1);
+      await take(start("second"));
+      expectNone(violations);
+    },
+  );
 
-  test("a client that learns of a failover late neither restarts the quarantine nor ends existing leases", async () => {
-    const { simulation, set, b, first, start, take, nameAll } = await site(name);
-    await simulation.run((await take(first)).release());
-    for (const { name: sentinel } of set.sentinels) simulation.network.cut("first", sentinel);
-    await simulation.pass(10_000);
-    b.promote();
-    nameAll(b, 1);
-    const lease = await take(start("second"));
-    await simulation.pass(20_000);
-    simulation.network.healAll();
-    for (const { locker } of [first, start("third")])
-      await simulation.run(locker.acquire(`${Math.floor(simulation.clock.now())}`, { waitMs: 2_000 }));
-    await simulation.pass(2 * TTL_MS);
-    expect(lease.isHeld()).toBe(true);
-  });
+  test(
+    "a client that learns of a failover late neither restarts the quarantine nor ends existing leases",
+    { tags: ["slow"] },
+    async () => {
+      const { simulation, set, b, first, start, take, nameAll } = await site(name);
+      await simulation.run((await take(first)).release());
+      for (const { name: sentinel } of set.sentinels) simulation.network.cut("first", sentinel);
+      await simulation.pass(10_000);
+      b.promote();
+      nameAll(b, 1);
+      const lease = await take(start("second"));
+      await simulation.pass(20_000);
+      simulation.network.healAll();
+      for (const { locker } of [first, start("third")])
+        await simulation.run(locker.acquire(`${Math.floor(simulation.clock.now())}`, { waitMs: 2_000 }));
+      await simulation.pass(2 * TTL_MS);
+      expect(lease.isHeld()).toBe(true);
+    },
+  );
 
   test("confirming the primary adds no latency under steady use, and stops while the locker is idle", async () => {
     const { simulation, set, a, first } = await site(name);

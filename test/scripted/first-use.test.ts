@@ -96,6 +96,7 @@ describe("first-use on nodes that were never admitted", () => {
 
   test.each([500, 21_000])(
     "a client that has waited %i ms for two servers doesn't go by its old reading of the third",
+    { tags: ["slow"] },
     async (waitedMs) => {
       const simulation = new Simulation({ seed: 1, nodes: 3 });
       const [late, options] = [

@@ -47,20 +47,24 @@ describe.each([
   }
 
   describe("C1: a ten-minute lock", () => {
-    test("is valid for less than a quarantine at a time, and ends when its ttl does", async () => {
-      const { site, lease } = await holding(TEN_MINUTES);
-      const told = toldOf(site, lease);
-      const began = site.simulation.clock.now();
-      for (let second = 0; second < 500; second++) {
-        await site.simulation.pass(1_000);
-        expect(lease.remainingMs()).toBeGreaterThan(5_000);
-        expect(lease.remainingMs()).toBeLessThan(10_000);
-      }
-      await site.simulation.pass(101_000);
-      // 8.5% for drift, and the signal's 5%.
-      expect(told.at - began).toBeCloseTo(519_000, -2);
-      expect((await holdersOf(site.simulation, KEY))[0]).toBeUndefined();
-    });
+    test(
+      "is valid for less than a quarantine at a time, and ends when its ttl does",
+      { tags: ["slow"] },
+      async () => {
+        const { site, lease } = await holding(TEN_MINUTES);
+        const told = toldOf(site, lease);
+        const began = site.simulation.clock.now();
+        for (let second = 0; second < 500; second++) {
+          await site.simulation.pass(1_000);
+          expect(lease.remainingMs()).toBeGreaterThan(5_000);
+          expect(lease.remainingMs()).toBeLessThan(10_000);
+        }
+        await site.simulation.pass(101_000);
+        // 8.5% for drift, and the signal's 5%.
+        expect(told.at - began).toBeCloseTo(519_000, -2);
+        expect((await holdersOf(site.simulation, KEY))[0]).toBeUndefined();
+      },
+    );
 
     test("is released in time by a holder that stops between the signal and the end", async () => {
       const { simulation, lease } = await holding(TEN_MINUTES);
@@ -77,7 +81,7 @@ describe.each([
       expect(site.servers[0].get(KEY)).toBeUndefined();
     });
 
-    test("keeps its key for the whole ttl after its holder has crashed", async () => {
+    test("keeps its key for the whole ttl after its holder has crashed", { tags: ["slow"] }, async () => {
       const { site, alice } = await holding(TEN_MINUTES);
       const began = site.simulation.clock.now();
       await site.simulation.pass(20_000);
@@ -86,16 +90,20 @@ describe.each([
       expect(site.simulation.clock.now() - began).toBeCloseTo(600_000, -3);
     });
 
-    test("lengthens no other key's pause after a restart, and is still held afterwards", async () => {
-      const { site, simulation, lease } = await holding(TEN_MINUTES);
-      const bob = site.start("bob");
-      await simulation.run(bob.locker.using("other", () => {}));
-      await restart(site, "nothing");
-      await simulation.run(bob.locker.acquire("other", { waitMs: Infinity }), USUAL_PAUSE_MS);
-      await simulation.pass(60_000);
-      expect(await simulation.run(bob.locker.tryAcquire(KEY))).toBeUndefined();
-      expect([lease.isHeld(), lease.signal.aborted]).toEqual([true, false]);
-    });
+    test(
+      "lengthens no other key's pause after a restart, and is still held afterwards",
+      { tags: ["slow"] },
+      async () => {
+        const { site, simulation, lease } = await holding(TEN_MINUTES);
+        const bob = site.start("bob");
+        await simulation.run(bob.locker.using("other", () => {}));
+        await restart(site, "nothing");
+        await simulation.run(bob.locker.acquire("other", { waitMs: Infinity }), USUAL_PAUSE_MS);
+        await simulation.pass(60_000);
+        expect(await simulation.run(bob.locker.tryAcquire(KEY))).toBeUndefined();
+        expect([lease.isHeld(), lease.signal.aborted]).toEqual([true, false]);
+      },
+    );
 
     test("tells a holder that is cut off before the next one gets the key", async () => {
       const { site, lease } = await holding(TEN_MINUTES);
@@ -123,6 +131,7 @@ describe.each([
 
   test.each([{}, { autoExtend: true }])(
     "C1: many long locks %j share their confirmations",
+    { tags: ["slow"] },
     async (options) => {
       const { site, simulation, alice } = await holding();
       const calls = Array.from({ length: 50 }, (_, key) =>
@@ -143,7 +152,7 @@ describe.each([
     test.each([
       ["an empty restart", (site: Site) => restart(site, "nothing", 3_000)],
       ["a flush", async (site: Site) => site.servers.forEach((server) => server.flush())],
-    ])("outlives %s of all its servers, again and again", async (_, lose) => {
+    ])("outlives %s of all its servers, again and again", { tags: ["slow"] }, async (_, lose) => {
       const { site, lease } = await holding({ autoExtend: true });
       void site.ask(site.start("bob"));
       for (const pauseMs of [7_000, 20_000, 4_000, 30_000]) {
@@ -156,7 +165,7 @@ describe.each([
       site.expectOneHolderAtATime();
     });
 
-    test("reclaims a shared key beside the other readers", async () => {
+    test("reclaims a shared key beside the other readers", { tags: ["slow"] }, async () => {
       const reading = { shared: true, autoExtend: true };
       const { site, lease } = await holding(reading);
       const other = await site.take(site.start("bob"), reading);

@@ -5,6 +5,7 @@ import { Simulation } from "../../lab/sim/index.ts";
 
 test.each(["strict", "trust"] as const)(
   "under %s, a lease that extends without a pause outlives a second restart",
+  { tags: ["slow"] },
   async (restartGuard) => {
     const simulation = new Simulation({ seed: 1, nodes: 3 });
     const terms = { ttlMs: 3_000, maxTtlMs: 3_000 };

@@ -33,30 +33,34 @@ function afterFailover() {
   return { ...site, sentinels: set.sentinels, primary };
 }
 
-test("L1: an idle locker asks again for a mandate that was refused before it admitted its server anew", async () => {
-  const { simulation, set, start, lock } = replicaSet();
-  const [primary, dead] = [simulation.server("n1"), simulation.server("n2")];
-  const { locker } = start("alice", SimReplicaSet.BY_ADDRESS);
-  const detail = () => locker.nodes()[0]!.detail;
-  await simulation.run(locker.init());
+test(
+  "L1: an idle locker asks again for a mandate that was refused before it admitted its server anew",
+  { tags: ["slow"] },
+  async () => {
+    const { simulation, set, start, lock } = replicaSet();
+    const [primary, dead] = [simulation.server("n1"), simulation.server("n2")];
+    const { locker } = start("alice", SimReplicaSet.BY_ADDRESS);
+    const detail = () => locker.nodes()[0]!.detail;
+    await simulation.run(locker.init());
 
-  // New connections fail, so Alice's check-up gets no mandate. She makes no call, which would start renewals.
-  dead.kill();
-  set.addressed = dead;
-  await simulation.pass(SETTLE_MS);
-  expect(detail()).toContain("no mandate");
+    // New connections fail, so Alice's check-up gets no mandate. She makes no call, which would start renewals.
+    dead.kill();
+    set.addressed = dead;
+    await simulation.pass(SETTLE_MS);
+    expect(detail()).toContain("no mandate");
 
-  // She begins another incarnation, over slow round trips.
-  const replies = simulation.network.path(primary.name, "alice");
-  replies.delayMs = 400;
-  primary.flush();
-  await simulation.pass(SETTLE_MS);
-  replies.delayMs = 0;
-  expect(detail()).toContain("no mandate");
+    // She begins another incarnation, over slow round trips.
+    const replies = simulation.network.path(primary.name, "alice");
+    replies.delayMs = 400;
+    primary.flush();
+    await simulation.pass(SETTLE_MS);
+    replies.delayMs = 0;
+    expect(detail()).toContain("no mandate");
 
-  set.addressed = primary;
-  expect(await lock(locker)).toBe("locked");
-});
+    set.addressed = primary;
+    expect(await lock(locker)).toBe("locked");
+  },
+);
 
 test.each([11_000, 12_000, 13_000, 14_000, 15_000])(
   "L5: a process that has had no mandate for its first %d ms locks within 4 s of the Sentinels' return",

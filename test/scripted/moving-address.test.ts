@@ -27,21 +27,25 @@ function replicaSet(site: Site, attached: readonly SimServer[]): SimReplicaSet {
   return set;
 }
 
-test("a holder on a primary that has restarted, and shows no replica, stops when the address moves", async () => {
-  const site = new Site(2, OPTIONS);
-  const [n1, n2] = site.servers;
-  const set = replicaSet(site, []);
-  (await site.open("tool")).crash();
-  n1.start("everything");
-  n1.hasBacklog = false;
-  const lease = await site.take(site.start("alice"));
-  site.cut("alice", n2);
-  n2.promote();
-  set.addressed = n2;
-  void site.ask(site.start("bob"));
-  await site.watch(12_000, lease);
-  site.expectOneHolderAtATime();
-});
+test(
+  "a holder on a primary that has restarted, and shows no replica, stops when the address moves",
+  { tags: ["slow"] },
+  async () => {
+    const site = new Site(2, OPTIONS);
+    const [n1, n2] = site.servers;
+    const set = replicaSet(site, []);
+    (await site.open("tool")).crash();
+    n1.start("everything");
+    n1.hasBacklog = false;
+    const lease = await site.take(site.start("alice"));
+    site.cut("alice", n2);
+    n2.promote();
+    set.addressed = n2;
+    void site.ask(site.start("bob"));
+    await site.watch(12_000, lease);
+    site.expectOneHolderAtATime();
+  },
+);
 
 describe("a client that has missed the move still reaches the old primary, and not the new one", () => {
   /** Such an address has no probes until its server shows a replica. A balancer that rewrites no packet can still move it. */

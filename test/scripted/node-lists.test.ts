@@ -36,6 +36,7 @@ test.each([
   ["five servers become three", 5, ["n1 n2 n3 n4 n5", "n2 n3 n4 n5", "n3 n4 n5"]],
 ])(
   "clients with consecutive node lists exclude each other when %s, one node at a time",
+  { tags: ["slow"] },
   async (what, nodes, lists) => {
     for (const [step, list] of lists.slice(0, -1).entries()) {
       // The clients of an earlier step must be gone, or the next list is refused.
@@ -70,26 +71,30 @@ test("programs with overlapping node lists don't affect each other, even while t
   }
 });
 
-test("a restarted node's quarantine covers a long lock of a client with a shorter node list (C3)", async () => {
-  const here = await world("three and four", 4);
-  const { simulation, start } = here;
-  const short = { quarantineTtlMs: 10_000 };
-  // It relies on its whole ttl, and can't put its lock back.
-  const old = await start("old", "n1 n2 n3", { quarantineTtlMs: LONG_MS });
-  simulation.network.cut("old", "n3");
-  const lease = await simulation.run(old.locker.acquire("nightly", { ttlMs: LONG_MS }));
-  simulation.network.cut("old", "n1");
-  simulation.server("n1").kill();
-  simulation.server("n1").start("nothing");
-  simulation.network.cut("young", "n2");
-  const young = simulation.start("young", {
-    ttlMs: 10_000,
-    maxTtlMs: LONG_MS,
-    ...short,
-    knows: ["n1", "n2", "n3", "n4"],
-  });
-  // Longer than the quarantine that the notes of n3 and n4 ask for.
-  await simulation.pass(MINUTE_MS);
-  expect(await outcomeOf(here, young, "nightly")).toBe("unknown");
-  expect(lease.isHeld()).toBe(true);
-});
+test(
+  "a restarted node's quarantine covers a long lock of a client with a shorter node list (C3)",
+  { tags: ["slow"] },
+  async () => {
+    const here = await world("three and four", 4);
+    const { simulation, start } = here;
+    const short = { quarantineTtlMs: 10_000 };
+    // It relies on its whole ttl, and can't put its lock back.
+    const old = await start("old", "n1 n2 n3", { quarantineTtlMs: LONG_MS });
+    simulation.network.cut("old", "n3");
+    const lease = await simulation.run(old.locker.acquire("nightly", { ttlMs: LONG_MS }));
+    simulation.network.cut("old", "n1");
+    simulation.server("n1").kill();
+    simulation.server("n1").start("nothing");
+    simulation.network.cut("young", "n2");
+    const young = simulation.start("young", {
+      ttlMs: 10_000,
+      maxTtlMs: LONG_MS,
+      ...short,
+      knows: ["n1", "n2", "n3", "n4"],
+    });
+    // Longer than the quarantine that the notes of n3 and n4 ask for.
+    await simulation.pass(MINUTE_MS);
+    expect(await outcomeOf(here, young, "nightly")).toBe("unknown");
+    expect(lease.isHeld()).toBe(true);
+  },
+);

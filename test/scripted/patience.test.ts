@@ -85,7 +85,7 @@ describe.each(MODES)("under strict, in %s mode", (mode, nodes) => {
     test.each([
       ["on new servers", false],
       ["after a restart", true],
-    ])("runs as the first client %s", async (__, wasUsed) => {
+    ])("runs as the first client %s", { tags: ["slow"] }, async (__, wasUsed) => {
       const simulation = new Simulation({ seed: 1, nodes });
       if (wasUsed) {
         const former = simulation.start("former", { mode, ...STRICT });
@@ -99,18 +99,22 @@ describe.each(MODES)("under strict, in %s mode", (mode, nodes) => {
       expect(simulation.clock.now() - 25_000).toBeLessThan(QUARANTINE_MS + 1_500);
     });
 
-    test.each([1_000, 9_000])("outlasts a restart of %d ms, whenever it begins", async (downMs) => {
-      const { simulation, locker, restart } = await start(mode, nodes, STRICT);
-      restart(downMs);
-      const results = [];
-      for (let at = 0; at < downMs + WAIT_MS; at += 700) {
-        results.push(job(locker, `k${at}`).catch(String));
-        await simulation.pass(700);
-      }
-      expect(new Set(await simulation.run(Promise.all(results)))).toEqual(new Set([true]));
-    });
+    test.each([1_000, 9_000])(
+      "outlasts a restart of %d ms, whenever it begins",
+      { tags: ["slow"] },
+      async (downMs) => {
+        const { simulation, locker, restart } = await start(mode, nodes, STRICT);
+        restart(downMs);
+        const results = [];
+        for (let at = 0; at < downMs + WAIT_MS; at += 700) {
+          results.push(job(locker, `k${at}`).catch(String));
+          await simulation.pass(700);
+        }
+        expect(new Set(await simulation.run(Promise.all(results)))).toEqual(new Set([true]));
+      },
+    );
 
-    test("runs in a process that starts during a restart of 3 s", async () => {
+    test("runs in a process that starts during a restart of 3 s", { tags: ["slow"] }, async () => {
       const { simulation, restart } = await start(mode, nodes, STRICT);
       restart(3_000);
       expect(await simulation.run(job(simulation.start("job", { mode, ...STRICT }).locker, "k"))).toBe(true);
@@ -118,6 +122,7 @@ describe.each(MODES)("under strict, in %s mode", (mode, nodes) => {
 
     test.each(["restart", "stall"] as const)(
       "fails when a %s is as old as a default wait, and then at once",
+      { tags: ["slow"] },
       async (fault) => {
         const here = await start(mode, nodes, STRICT);
         const { simulation, locker, failureOf } = here;
@@ -134,7 +139,7 @@ describe.each(MODES)("under strict, in %s mode", (mode, nodes) => {
       },
     );
 
-    test("settles while the servers keep restarting", async () => {
+    test("settles while the servers keep restarting", { tags: ["slow"] }, async () => {
       const { simulation, locker, restart, failureOf } = await start(mode, nodes, STRICT);
       for (let at = 6_000; at < 300_000; at += 6_000)
         simulation.clock.at(simulation.clock.now() + at, () => restart(1_000));

@@ -158,16 +158,20 @@ describe.each([
     });
   });
 
-  test("a job stays done if its process is back just before its old lock expires", async () => {
-    const repeated = [];
-    for (let outageMs = 8_000; outageMs <= 10_500; outageMs += 100) {
-      const { start, call, script, cut } = await site();
-      const client = start();
-      await call(client, DAY_MS, () => cut(client.name, outageMs));
-      if (await script(60_000, DAY_MS)) repeated.push(outageMs);
-    }
-    expect(repeated).toEqual([]);
-  });
+  test(
+    "a job stays done if its process is back just before its old lock expires",
+    { tags: ["slow"] },
+    async () => {
+      const repeated = [];
+      for (let outageMs = 8_000; outageMs <= 10_500; outageMs += 100) {
+        const { start, call, script, cut } = await site();
+        const client = start();
+        await call(client, DAY_MS, () => cut(client.name, outageMs));
+        if (await script(60_000, DAY_MS)) repeated.push(outageMs);
+      }
+      expect(repeated).toEqual([]);
+    },
+  );
 
   test("an extension that the servers execute late costs the next period nothing", async () => {
     const { simulation, start, call, script } = await site({ clockWindowMs: 0 });
@@ -179,21 +183,25 @@ describe.each([
     expect([await script(53_000, 60_000), await script(60_000, 60_000)]).toEqual([false, true]);
   });
 
-  test("a process that is busy while it reads the schedule costs the next period nothing", async () => {
-    const skipped = [];
-    for (let afterMs = 0; afterMs < 10; afterMs += 0.25) {
-      const { simulation, start, call, script } = await site();
-      const client = start();
-      await script(0, 10_000);
-      await simulation.pass(10_000);
-      simulation.clock.at(simulation.clock.now() + afterMs, () => client.process.stop(2_000));
-      await call(client, 10_000);
-      await simulation.pass(3_000);
-      client.crash();
-      if (!(await script(20_100, 10_000))) skipped.push(afterMs);
-    }
-    expect(skipped).toEqual([]);
-  });
+  test(
+    "a process that is busy while it reads the schedule costs the next period nothing",
+    { tags: ["slow"] },
+    async () => {
+      const skipped = [];
+      for (let afterMs = 0; afterMs < 10; afterMs += 0.25) {
+        const { simulation, start, call, script } = await site();
+        const client = start();
+        await script(0, 10_000);
+        await simulation.pass(10_000);
+        simulation.clock.at(simulation.clock.now() + afterMs, () => client.process.stop(2_000));
+        await call(client, 10_000);
+        await simulation.pass(3_000);
+        client.crash();
+        if (!(await script(20_100, 10_000))) skipped.push(afterMs);
+      }
+      expect(skipped).toEqual([]);
+    },
+  );
 
   test.runIf(nodes > 1)("a server that falls silent costs no period its run", async () => {
     const { simulation, start, call, script } = await site();

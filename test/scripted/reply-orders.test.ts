@@ -64,7 +64,7 @@ describe("of two callers of a free key, one wins, and the other names it", () =>
     ["on three servers", 3, 288, () => {}],
     ["while the third refuses connections", 2, 16, refuses],
     ["while the third hangs", 2, 16, hangs],
-  ])("%s", async (_, voters, count, harm) => {
+  ])("%s", { tags: ["slow"] }, async (_, voters, count, harm) => {
     const here = await start();
     harm(here);
     const orders = ordersOf(voters);
@@ -84,24 +84,28 @@ describe("of two callers of a free key, one wins, and the other names it", () =>
 test.each([
   ["refuses connections", refuses],
   ["hangs", hangs],
-])("both name a holder that only one server knows while the third %s", async (_, harm) => {
-  const here = await start();
-  const { simulation } = here;
-  const orders = ordersOf(2);
-  simulation.network.cut("holder", "n2");
-  const holders = [];
-  for (const index of orders.keys())
-    holders.push((await simulation.run(client(here, 2).locker.acquire(`k${index}`))).holder);
-  harm(here);
-  for (const [index, order] of orders.entries()) {
-    const began = here.now();
-    const outcomes = (await play(here, `k${index}`, order)).map(({ outcome }) => outcome);
-    expect({ ...order, outcomes }).toMatchObject({ outcomes: ["held", "held"] });
-    expect(here.now() - began).toBeLessThan(800);
-    const left = simulation.servers.slice(0, 2).map((server) => server.get(`k${index}`));
-    expect(left).toEqual([holders[index], undefined]);
-  }
-});
+])(
+  "both name a holder that only one server knows while the third %s",
+  { tags: ["slow"] },
+  async (_, harm) => {
+    const here = await start();
+    const { simulation } = here;
+    const orders = ordersOf(2);
+    simulation.network.cut("holder", "n2");
+    const holders = [];
+    for (const index of orders.keys())
+      holders.push((await simulation.run(client(here, 2).locker.acquire(`k${index}`))).holder);
+    harm(here);
+    for (const [index, order] of orders.entries()) {
+      const began = here.now();
+      const outcomes = (await play(here, `k${index}`, order)).map(({ outcome }) => outcome);
+      expect({ ...order, outcomes }).toMatchObject({ outcomes: ["held", "held"] });
+      expect(here.now() - began).toBeLessThan(800);
+      const left = simulation.servers.slice(0, 2).map((server) => server.get(`k${index}`));
+      expect(left).toEqual([holders[index], undefined]);
+    }
+  },
+);
 
 test.each([
   [20, 0],
@@ -120,6 +124,7 @@ test.each([
 
 test.each([1, 15, 30])(
   "two waits of %d ms for a free key time out only if one of them wins",
+  { tags: ["slow"] },
   async (waitMs) => {
     const here = await start();
     refuses(here);
@@ -139,21 +144,25 @@ test.each([1, 15, 30])(
   },
 );
 
-test("a single try says held if the key changes hands between its requests to any two servers", async () => {
-  const here = await start();
-  const { simulation } = here;
-  const [asker, busy] = [client(here, 0), client(here, 2)];
-  for (const [server, ms] of [1, 15, 35].entries())
-    simulation.network.path("a", `n${server + 1}`).delayMs = ms;
-  let isOver = false;
-  const work = async () => {
-    while (!isOver) await busy.locker.using("k", () => busy.process.sleep(5));
-  };
-  const working = Promise.all([work(), work()]);
-  for (let turn = 0; turn < 3; turn++) {
-    const { value, tookMs } = await timed(here, asker.locker.attempt("k"));
-    expect([value.outcome, tookMs < 400]).toEqual(["held", true]);
-  }
-  isOver = true;
-  await simulation.run(working);
-});
+test(
+  "a single try says held if the key changes hands between its requests to any two servers",
+  { tags: ["slow"] },
+  async () => {
+    const here = await start();
+    const { simulation } = here;
+    const [asker, busy] = [client(here, 0), client(here, 2)];
+    for (const [server, ms] of [1, 15, 35].entries())
+      simulation.network.path("a", `n${server + 1}`).delayMs = ms;
+    let isOver = false;
+    const work = async () => {
+      while (!isOver) await busy.locker.using("k", () => busy.process.sleep(5));
+    };
+    const working = Promise.all([work(), work()]);
+    for (let turn = 0; turn < 3; turn++) {
+      const { value, tookMs } = await timed(here, asker.locker.attempt("k"));
+      expect([value.outcome, tookMs < 400]).toEqual(["held", true]);
+    }
+    isOver = true;
+    await simulation.run(working);
+  },
+);

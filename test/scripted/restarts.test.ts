@@ -54,7 +54,7 @@ async function leasesOf({ simulation, holder }: Awaited<ReturnType<typeof quorum
 const lostOf = (leases: readonly Lease[]) => leases.filter((lease) => !lease.isHeld()).map(({ key }) => key);
 
 describe.each([3, 5])("on %i servers, every kind of lease outlives", (nodes) => {
-  test("a restart of all at once, with their data", async () => {
+  test("a restart of all at once, with their data", { tags: ["slow"] }, async () => {
     const quorum = await quorumOf(nodes);
     const { leases, failures, outliveQuarantine } = await leasesOf(quorum);
     await quorum.restart(quorum.servers, "everything");
@@ -63,16 +63,20 @@ describe.each([3, 5])("on %i servers, every kind of lease outlives", (nodes) => 
     expect(await quorum.simulation.run(quorum.rival.tryAcquire("manual"))).toBeUndefined();
   });
 
-  test.each<Disk>(["everything", "nothing"])("restarts in a row that keep %s", async (disk) => {
-    const quorum = await quorumOf(nodes);
-    const { leases, failures, extend, outliveQuarantine } = await leasesOf(quorum);
-    for (const [index, server] of quorum.servers.entries()) {
-      await quorum.restart([server], disk);
-      if (index % 3 === 2) await extend();
-    }
-    await outliveQuarantine();
-    expect([lostOf(leases), failures]).toEqual([[], []]);
-  });
+  test.each<Disk>(["everything", "nothing"])(
+    "restarts in a row that keep %s",
+    { tags: ["slow"] },
+    async (disk) => {
+      const quorum = await quorumOf(nodes);
+      const { leases, failures, extend, outliveQuarantine } = await leasesOf(quorum);
+      for (const [index, server] of quorum.servers.entries()) {
+        await quorum.restart([server], disk);
+        if (index % 3 === 2) await extend();
+      }
+      await outliveQuarantine();
+      expect([lostOf(leases), failures]).toEqual([[], []]);
+    },
+  );
 });
 
 // With an even list, no node is asked in its quarantine, so the restarted one has no lock when it votes again.
@@ -205,6 +209,7 @@ test.each<Disk>(["everything", "nothing"])(
 // Each client that reconnects to a young server begins its incarnation again, and the others then get UNADMITTED.
 test.each([4, 12])(
   "the leases of %i clients outlive empty restarts of young servers, 2 s apart",
+  { tags: ["slow"] },
   async (clients) => {
     const simulation = new Simulation({ seed: "young", nodes: 3 });
     const acquiring = Array.from({ length: clients }, (_, index) => {

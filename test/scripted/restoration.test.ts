@@ -13,26 +13,30 @@ async function restart({ simulation }: World, server: SimServer | undefined, dow
   server?.start("nothing");
 }
 
-test("leases that a server lacks are still extended in batches, and each gets its lock back", async () => {
-  const here = await world("a", STRICT, 3);
-  const { simulation } = here;
-  const [first] = simulation.servers;
-  first?.kill();
-  await simulation.pass(100);
-  const keys = Array.from({ length: 200 }, (_, index) => `k${index}`);
-  const leases = await simulation.run(Promise.all(keys.map((key) => client(here, 0).locker.acquire(key))));
+test(
+  "leases that a server lacks are still extended in batches, and each gets its lock back",
+  { tags: ["slow"] },
+  async () => {
+    const here = await world("a", STRICT, 3);
+    const { simulation } = here;
+    const [first] = simulation.servers;
+    first?.kill();
+    await simulation.pass(100);
+    const keys = Array.from({ length: 200 }, (_, index) => `k${index}`);
+    const leases = await simulation.run(Promise.all(keys.map((key) => client(here, 0).locker.acquire(key))));
 
-  here.traffic.clear();
-  await simulation.pass(TTL_MS);
-  first?.start("nothing");
-  await simulation.pass(3 * TTL_MS);
+    here.traffic.clear();
+    await simulation.pass(TTL_MS);
+    first?.start("nothing");
+    await simulation.pass(3 * TTL_MS);
 
-  // Twelve rounds of a few requests each.
-  expect(here.traffic.all.filter(({ server }) => server === "n2").length).toBeLessThan(12 * 6);
-  expect(leases.filter((lease) => lease.isHeld() && first?.get(lease.key) === lease.holder)).toHaveLength(
-    200,
-  );
-});
+    // Twelve rounds of a few requests each.
+    expect(here.traffic.all.filter(({ server }) => server === "n2").length).toBeLessThan(12 * 6);
+    expect(leases.filter((lease) => lease.isHeld() && first?.get(lease.key) === lease.holder)).toHaveLength(
+      200,
+    );
+  },
+);
 
 test("batched leases get their locks back on a server that lost them without a restart", async () => {
   const here = await world("a", STRICT, 3);

@@ -93,6 +93,7 @@ describe("failovers", () => {
 
   test.each([1.01, 1.08])(
     "M2: an address takes 60 s to move, and the new primary's clock runs at %d",
+    { tags: ["slow"] },
     async (rate) => {
       const site = new Site(2, { mode: "single", knows: ["address"], ...TWO_SECONDS, addressMoveMs: 60_000 });
       const set = new SimReplicaSet(site.simulation);
@@ -121,6 +122,7 @@ describe("failovers", () => {
 
   test.each([1, 2, 3, 4])(
     "M2: in a quorum, a new primary's clock is 5 s behind during its script number %i",
+    { tags: ["slow"] },
     async (number) => {
       const site = new Site(4, { knows: ["sentinel", "n3", "n4"], ttlMs: 10_000 });
       const set = new SimReplicaSet(site.simulation);
@@ -273,22 +275,26 @@ test("C3: a slow request and two clocks that are ahead 6 s apart don't cut a pro
   site.expectOneHolderAtATime();
 });
 
-test("C3: with round trips of 1, 150 and 180 ms, restarted nodes are admitted and a lease goes on", async () => {
-  const site = new Site(3, { ttlMs: 10_000 });
-  const { simulation } = site;
-  for (const [name, tripMs] of Object.entries({ n1: 1, n2: 150, n3: 180 }))
-    simulation.network.distanceMs.set(name, tripMs / 2);
-  const { locker } = await site.open("alice");
-  const lease = await simulation.run(locker.acquire(KEY, { autoExtend: true }));
-  for (const server of site.servers) {
-    server.resetConnections();
-    server.start("nothing");
-    await simulation.pass(13_000);
-    expect(locker.nodes().map(({ state }) => state)).toEqual(["admitted", "admitted", "admitted"]);
-    await simulation.pass(7_000);
-  }
-  expect(lease.isHeld()).toBe(true);
-});
+test(
+  "C3: with round trips of 1, 150 and 180 ms, restarted nodes are admitted and a lease goes on",
+  { tags: ["slow"] },
+  async () => {
+    const site = new Site(3, { ttlMs: 10_000 });
+    const { simulation } = site;
+    for (const [name, tripMs] of Object.entries({ n1: 1, n2: 150, n3: 180 }))
+      simulation.network.distanceMs.set(name, tripMs / 2);
+    const { locker } = await site.open("alice");
+    const lease = await simulation.run(locker.acquire(KEY, { autoExtend: true }));
+    for (const server of site.servers) {
+      server.resetConnections();
+      server.start("nothing");
+      await simulation.pass(13_000);
+      expect(locker.nodes().map(({ state }) => state)).toEqual(["admitted", "admitted", "admitted"]);
+      await simulation.pass(7_000);
+    }
+    expect(lease.isHeld()).toBe(true);
+  },
+);
 
 describe("a node whose clock jumps ahead", () => {
   /** One wrong clock at a time misleads the τ of both clients. Bob gets n1's vote, and his request to n3 is delayed. Returns Alice's lease. */

@@ -15,7 +15,7 @@ test("the module loads without triggerAsyncId, as in Deno", async () => {
   expect(storage.run("request", () => outside(() => storage.getStore()))).toBeUndefined();
 });
 
-test("no saved async context counts as an open handle in Jest or Vitest", async () => {
+test("no saved async context counts as an open handle in Jest or Vitest", { tags: ["slow"] }, async () => {
   const resources = new Map<string, { hasRef?: () => boolean }>();
   const hook = createHook({
     init: (_id, type, _trigger, resource) => {

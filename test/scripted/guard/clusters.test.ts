@@ -158,15 +158,19 @@ const UNDECLARED: Record<string, (cluster: Cluster) => void> = {
   },
 };
 for (const [loss, happen] of Object.entries(UNDECLARED))
-  test(`init follows when a cluster's primary ${loss}, beside a silent holder`, async () => {
-    const cluster = await held("is new", ttl(20_000));
-    const { scene, lease } = cluster;
-    happen(cluster);
-    await scene.pass(3_000);
-    const bob = await scene.open("bob");
-    expect(lease.isHeld(), "init came within the lease").toBe(true);
-    await scene.served(scene.seek(bob));
-  });
+  test(
+    `init follows when a cluster's primary ${loss}, beside a silent holder`,
+    { tags: ["slow"] },
+    async () => {
+      const cluster = await held("is new", ttl(20_000));
+      const { scene, lease } = cluster;
+      happen(cluster);
+      await scene.pass(3_000);
+      const bob = await scene.open("bob");
+      expect(lease.isHeld(), "init came within the lease").toBe(true);
+      await scene.served(scene.seek(bob));
+    },
+  );
 
 test("a backup of a primary costs no pause, and a move of the slot no lease", async () => {
   const { scene, old, moveSlot } = inCluster(ttl(10_000));

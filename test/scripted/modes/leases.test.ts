@@ -6,7 +6,7 @@ import { aborted, failure } from "../../harness/failure.ts";
 import { KEY, MODES_AND_SIZES, play, TTL_MS } from "./play.ts";
 
 describe.each(MODES_AND_SIZES)("$name", (mode) => {
-  test("extend() keeps a lease beyond its first TTL, with the same fence", () =>
+  test("extend() keeps a lease beyond its first TTL, with the same fence", { tags: ["slow"] }, () =>
     play(mode, async ({ client, sleep, now }) => {
       const [mine, theirs] = [await client(), await client()];
       const lease = await mine.acquire(KEY);
@@ -20,7 +20,8 @@ describe.each(MODES_AND_SIZES)("$name", (mode) => {
       expect(lease.isHeld()).toBe(true);
       expect(lease.fence).toBe(fence);
       expect(lease.signal.aborted).toBe(false);
-    }));
+    }),
+  );
 
   test("using() extends the lease automatically and returns the callback's result", () =>
     play(mode, async ({ client, sleep }) => {

@@ -132,7 +132,8 @@ testStories({
     await stage.init({ ...STRICT_SINGLE, knows: ["n3"] }, 0);
     const [holder, rival] = [await stage.start(STRICT_SINGLE), await stage.start(STRICT_SINGLE)];
     for (const client of [holder, rival]) client.redirect("n2", "n3");
-    await stage.pass(1_500);
+    // They quarantine it, since it was declared before their name led there (C12).
+    await stage.pass(15_000);
     const lease = await stage.take(holder);
     await stage.meet(rival, "n3");
     for (const client of [holder, rival]) client.redirect("n2", "n2");

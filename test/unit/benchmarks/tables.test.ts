@@ -68,42 +68,46 @@ test("a failed call, or a machine whose speed changed, puts a load in doubt", ()
   ]);
 });
 
-test("renewing the manual keeps its prose and Prettier's layout, and the README follows the tables", async () => {
-  const page = read("benchmarks/results.md");
-  const services = DATA_CENTERS.map((place, index): ServiceCosts => ({
-    place,
-    libraries: [3 + index, 4, 2].map((ms) => ({
-      usingMs: ms,
-      firstLockMs: 50,
-      wholeMs: 100 + 10 * ms,
-      cpuMs: 9 * ms,
-    })),
-  }));
-  const first = { roundTrips: [2, 3, 3], withoutHandshake: [2, 1, 1], timed: [] };
-  const tables = {
-    Throughput: throughputTable([load(1, 9_000), load(10, 16_000), load(200, 31_000), load(200, 22_000)]),
-    "A service": serviceTable(services),
-    "First lock": wholeProcessTable(services),
-    "Round trips": roundTripsTable(first, [9_090, 0, 0]),
-  };
+test(
+  "renewing the manual keeps its prose and Prettier's layout, and the README follows the tables",
+  { tags: ["slow"] },
+  async () => {
+    const page = read("benchmarks/results.md");
+    const services = DATA_CENTERS.map((place, index): ServiceCosts => ({
+      place,
+      libraries: [3 + index, 4, 2].map((ms) => ({
+        usingMs: ms,
+        firstLockMs: 50,
+        wholeMs: 100 + 10 * ms,
+        cpuMs: 9 * ms,
+      })),
+    }));
+    const first = { roundTrips: [2, 3, 3], withoutHandshake: [2, 1, 1], timed: [] };
+    const tables = {
+      Throughput: throughputTable([load(1, 9_000), load(10, 16_000), load(200, 31_000), load(200, 22_000)]),
+      "A service": serviceTable(services),
+      "First lock": wholeProcessTable(services),
+      "Round trips": roundTripsTable(first, [9_090, 0, 0]),
+    };
 
-  const renewed = Object.entries(tables).reduce(
-    (text, [heading, table]) => withTable(text, heading, table),
-    page,
-  );
-  const readme = speedClaims(renewed).reduce(withLine, read("README.md"));
+    const renewed = Object.entries(tables).reduce(
+      (text, [heading, table]) => withTable(text, heading, table),
+      page,
+    );
+    const readme = speedClaims(renewed).reduce(withLine, read("README.md"));
 
-  const proseOf = (text: string) => text.split("\n").filter((line) => /^[^|]/.test(line));
-  expect(proseOf(renewed)).toEqual(proseOf(page));
-  expect(await format(renewed, { parser: "markdown" })).toBe(renewed);
-  expect(readme.split("\n")).toHaveLength(read("README.md").split("\n").length);
-  expect(readme).toMatch(
-    / 0\.9 to 3\.1 times .*: 0\.9 with one in flight, 1\.6 with ten, and 2\.2 to 3\.1 with 200/,
-  );
-  expect(readme).toContain("1.5 to 2.0 times as long on loopback, and 2.5 times at");
-  expect(readme).toContain("needs 1.1 to 1.2 times as long");
-  expect(withLine(page, "**Measured** today.")).toContain("\n**Measured** today.\n");
-});
+    const proseOf = (text: string) => text.split("\n").filter((line) => /^[^|]/.test(line));
+    expect(proseOf(renewed)).toEqual(proseOf(page));
+    expect(await format(renewed, { parser: "markdown" })).toBe(renewed);
+    expect(readme.split("\n")).toHaveLength(read("README.md").split("\n").length);
+    expect(readme).toMatch(
+      / 0\.9 to 3\.1 times .*: 0\.9 with one in flight, 1\.6 with ten, and 2\.2 to 3\.1 with 200/,
+    );
+    expect(readme).toContain("1.5 to 2.0 times as long on loopback, and 2.5 times at");
+    expect(readme).toContain("needs 1.1 to 1.2 times as long");
+    expect(withLine(page, "**Measured** today.")).toContain("\n**Measured** today.\n");
+  },
+);
 
 test("a page that has lost its table or its sentence is not renewed in silence", () => {
   expect(() => withTable("## Throughput\n", "Throughput", [["a"]])).toThrow('no table under "Throughput"');

@@ -9,6 +9,7 @@ test.each([
   { mode: "quorum", size: 3 },
 ] as const)(
   "in $mode mode, a long lock is confirmed until its end for a holder that can't be told",
+  { tags: ["slow"] },
   async ({ mode, size }) => {
     const site = new Site(size, { mode });
     const lease = await site.take(await site.open("alice"), { ttlMs: 600_000 });

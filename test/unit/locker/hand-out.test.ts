@@ -14,7 +14,7 @@ test.each<[string, (locker: Locker) => Promise<Lease>]>([
   ["one permit", (locker) => poolOf(locker).acquire(PATIENT)],
   ["several permits", (locker) => poolOf(locker).acquire({ ...PATIENT, permits: 2 })],
   ["all permits", (locker) => poolOf(locker).acquire({ ...PATIENT, all: true })],
-])("a contended call for %s resolves at the instant of its grant", async (_, acquire) => {
+])("a contended call for %s resolves at the instant of its grant", { tags: ["slow"] }, async (_, acquire) => {
   const grantedAt = new Map<string, number>();
   const observer = (event: HoldfastEvent) => {
     if (event.type === "acquired") grantedAt.set(event.holder, here.now());

@@ -114,7 +114,7 @@ describe("paths that are not config files", () => {
     expect(message.length).toBeLessThan(1_000);
   });
 
-  test("accepts a config file of 2 MiB, and rejects one of 8 GiB", () => {
+  test("accepts a config file of 2 MiB, and rejects one of 8 GiB", { tags: ["slow"] }, () => {
     const file = saved('{ "mode": "memory" }'.padEnd(2 ** 21));
     expect(loadConfig({ file, env: {} })).toEqual({ mode: "memory" });
     truncateSync(file, 2 ** 33);

@@ -329,7 +329,7 @@ test("an invalid node never causes a connection to localhost:6379", async () => 
   for (const node of [{}, { url: URL_ }, "redis://", redis5.createClient({ url: URL_ }), Promise.resolve()])
     said(node);
   // A valid node comes last: once it has been dialled, the others would have been.
-  await using locker = createLocker({ mode: "single", nodes: [URL_] });
+  await using locker = createLocker({ mode: "single", nodes: [URL_], waitMs: 1 });
   expect(await locker.attempt("k")).toMatchObject({ outcome: "unknown" });
   expect(new Set(dialled.map((address) => /port: '?(\d+)/.exec(address)?.[1]))).toEqual(new Set(["1"]));
 });

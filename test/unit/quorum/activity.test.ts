@@ -45,6 +45,7 @@ const healthRoute = (): Monitor => ({ read: (locker) => Promise.resolve(locker.n
 
 test.each(Object.entries({ Prometheus: prometheus, OpenTelemetry: openTelemetry, "nodes()": healthRoute }))(
   "%s sees an idle locker's server hang, until it stops reading",
+  { tags: ["slow"] },
   async (_, start) => {
     const { observer, read } = start();
     const here = await world("a", { mode: "single", observer }, 1);

@@ -225,7 +225,7 @@ test("the rare check finds a demotion", async () => {
   expect(states.at(-1)).toBe("excluded");
 });
 
-test("a lease that sends nothing keeps the check-ups going", async () => {
+test("a lease that sends nothing keeps the check-ups going", { tags: ["slow"] }, async () => {
   const { simulation, locker, commands } = await quietLocker(1, { ttlMs: 10 * MINUTE_MS });
   await simulation.run(locker.acquire("k", { autoExtend: false }));
   await simulation.pass(MINUTE_MS);

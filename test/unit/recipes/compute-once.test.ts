@@ -63,20 +63,24 @@ test("if a computation fails, only its caller gets the error and another caller 
   expect(cache.calculations).toBe(2);
 });
 
-test("if computations keep failing, each caller gets its own error after a few reads", async () => {
-  const here = await world("a", {}, 1);
-  let looks = 0;
-  const read = () => {
-    looks++;
-  };
-  const calls = Array.from({ length: 300 }, (_, index) =>
-    reasonOf(client(here, 0).locker.computeOnce("price", { read, compute: () => Promise.reject(index) })),
-  );
-  const { value, tookMs } = await timed(here, Promise.all(calls));
-  expect(value).toEqual([...calls.keys()]);
-  expect(looks).toBeLessThan(300 * 10);
-  expect(tookMs).toBeLessThan(5_000);
-});
+test(
+  "if computations keep failing, each caller gets its own error after a few reads",
+  { tags: ["slow"] },
+  async () => {
+    const here = await world("a", {}, 1);
+    let looks = 0;
+    const read = () => {
+      looks++;
+    };
+    const calls = Array.from({ length: 300 }, (_, index) =>
+      reasonOf(client(here, 0).locker.computeOnce("price", { read, compute: () => Promise.reject(index) })),
+    );
+    const { value, tookMs } = await timed(here, Promise.all(calls));
+    expect(value).toEqual([...calls.keys()]);
+    expect(looks).toBeLessThan(300 * 10);
+    expect(tookMs).toBeLessThan(5_000);
+  },
+);
 
 describe.each([
   ["one locker", 0],

@@ -26,7 +26,7 @@ describe.each([
     ["so it does with a short connect timeout", 1, 100, 10],
     ["a slow server fails every call by its next refusal", 450, 1_000, 1_000],
     ["so it does if a refusal takes more than 2 s", 1_500, 5_000, 3_100],
-  ])("%s", async (_, delayMs, connectTimeoutMs, withinMs) => {
+  ])("%s", { tags: ["slow"] }, async (_, delayMs, connectTimeoutMs, withinMs) => {
     for (const afterMs of AFTER_MS) {
       const { simulation, call } = refused(delayMs, connectTimeoutMs);
       await simulation.pass(3 * afterMs);

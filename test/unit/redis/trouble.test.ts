@@ -210,7 +210,7 @@ test.each(["certificate has expired", "WRONGPASS for the vault", "connect ECONNR
   async (text) => {
     const node = { path: "/nowhere/redis.sock", credentials: rejecting(text) };
     await using locker = createLocker({ mode: "single", nodes: [node] });
-    const { message: outcome } = await failure(locker.tryAcquire("k"));
+    const { message: outcome } = await failure(locker.acquire("k", { waitMs: 1 }));
     expect(outcome).toContain(`not connected: ${text}\ncode:`);
     expect(outcome).not.toContain("waiting will not help");
   },

@@ -109,7 +109,7 @@ describe.each<[SimLockerOptions, number]>([
     ["computeOnce", (locker) => locker.computeOnce("k", { read: () => undefined, compute: () => 1 })],
     ["oncePer", (locker) => locker.oncePer("day", "k", work)],
     ["tryAcquire", (locker) => locker.tryAcquire("k")],
-  ])("%s waits for the longer quarantine", async (_, call) => {
+  ])("%s waits for the longer quarantine", { tags: ["slow"] }, async (_, call) => {
     const { here, locker } = await restarted();
     expect((await timed(here, call(locker))).tookMs).toBeGreaterThan(LONG_MS - 10_000);
   });

@@ -67,55 +67,59 @@ test.each(["strict", "trust"])(
   },
 );
 
-test("a validity covers the grace period, and a notice's quarantine makes all of --grace fit", async () => {
-  const ms = fc.oneof(fc.integer({ min: 500, max: 30_000 }), fc.integer({ min: 500, max: 86_400_000 }));
-  const limits = { ttlMs: ms, maxTtlMs: ms, quarantineTtlMs: ms };
-  const clocks = { clockWindowMs: fc.nat(2_000), driftFactor: fc.nat(25).map((percent) => percent / 100) };
-  const configurations = fc.record(
-    {
-      mode: fc.constantFrom(...MODES),
-      restartGuard: fc.constantFrom("strict", "trust"),
-      ...limits,
-      ...clocks,
-    },
-    { requiredKeys: ["mode"] },
-  );
-  const settingsOf = (options: object): Settings | undefined => {
-    try {
-      return resolveOptions(optionsOf(options));
-    } catch {
-      return undefined;
-    }
-  };
-  const flag = fc.option(ms, { nil: undefined });
-  const flags = fc.record({ graceMs: flag, ttlMs: flag, outageMs: fc.constantFrom(OF_RUN, OF_LEAD) });
-  const property = fc.property(configurations, flags, (options, wanted) => {
-    const [settings, { ttlMs }] = [settingsOf(options), wanted];
-    fc.pre(settings !== undefined && (ttlMs === undefined || lastingMs(ttlMs, settings) >= ttlMs / 2));
-    const plan = planOf(options, wanted);
-    const own = resolveOptions(plan.options);
-    checkTtl(own, plan.ttlMs);
-    expect(own.horizonMs).toBe(settings.horizonMs);
-    expect(plan.graceMs).toBe(wanted.graceMs ?? 5_000);
-    expect(plan.outageGraceMs).toBeGreaterThan(0);
-    expect(outageMsOf(plan)).toBeGreaterThanOrEqual(Math.min(wanted.outageMs, plan.outageGraceMs / 2) - 1);
-    if (wanted.graceMs === undefined || plan.outageGraceMs === wanted.graceMs) return;
+test(
+  "a validity covers the grace period, and a notice's quarantine makes all of --grace fit",
+  { tags: ["slow"] },
+  async () => {
+    const ms = fc.oneof(fc.integer({ min: 500, max: 30_000 }), fc.integer({ min: 500, max: 86_400_000 }));
+    const limits = { ttlMs: ms, maxTtlMs: ms, quarantineTtlMs: ms };
+    const clocks = { clockWindowMs: fc.nat(2_000), driftFactor: fc.nat(25).map((percent) => percent / 100) };
+    const configurations = fc.record(
+      {
+        mode: fc.constantFrom(...MODES),
+        restartGuard: fc.constantFrom("strict", "trust"),
+        ...limits,
+        ...clocks,
+      },
+      { requiredKeys: ["mode"] },
+    );
+    const settingsOf = (options: object): Settings | undefined => {
+      try {
+        return resolveOptions(optionsOf(options));
+      } catch {
+        return undefined;
+      }
+    };
+    const flag = fc.option(ms, { nil: undefined });
+    const flags = fc.record({ graceMs: flag, ttlMs: flag, outageMs: fc.constantFrom(OF_RUN, OF_LEAD) });
+    const property = fc.property(configurations, flags, (options, wanted) => {
+      const [settings, { ttlMs }] = [settingsOf(options), wanted];
+      fc.pre(settings !== undefined && (ttlMs === undefined || lastingMs(ttlMs, settings) >= ttlMs / 2));
+      const plan = planOf(options, wanted);
+      const own = resolveOptions(plan.options);
+      checkTtl(own, plan.ttlMs);
+      expect(own.horizonMs).toBe(settings.horizonMs);
+      expect(plan.graceMs).toBe(wanted.graceMs ?? 5_000);
+      expect(plan.outageGraceMs).toBeGreaterThan(0);
+      expect(outageMsOf(plan)).toBeGreaterThanOrEqual(Math.min(wanted.outageMs, plan.outageGraceMs / 2) - 1);
+      if (wanted.graceMs === undefined || plan.outageGraceMs === wanted.graceMs) return;
 
-    const notice = plan.notices.at(-1) ?? "";
-    expect(notice).toContain(`so the grace in an outage is ${formatDuration(plan.outageGraceMs)}`);
-    const longMs = Number(/to (\d+) in all clients/.exec(notice)?.[1]);
-    expect(notice.includes("no quarantine is long enough")).toBe(Number.isNaN(longMs));
-    if (Number.isNaN(longMs)) return;
-    const graceWith = (quarantineTtlMs: number) =>
-      planOf(
-        { ...options, maxTtlMs: options.maxTtlMs && Math.max(options.maxTtlMs, longMs), quarantineTtlMs },
-        wanted,
-      ).outageGraceMs;
-    expect(graceWith(longMs)).toBe(wanted.graceMs);
-    expect(graceWith(Math.max(settings.horizonMs, longMs - 1_500))).toBeLessThan(wanted.graceMs);
-  });
-  await fc.assert(property, { seed: 1, numRuns: 1_000 });
-});
+      const notice = plan.notices.at(-1) ?? "";
+      expect(notice).toContain(`so the grace in an outage is ${formatDuration(plan.outageGraceMs)}`);
+      const longMs = Number(/to (\d+) in all clients/.exec(notice)?.[1]);
+      expect(notice.includes("no quarantine is long enough")).toBe(Number.isNaN(longMs));
+      if (Number.isNaN(longMs)) return;
+      const graceWith = (quarantineTtlMs: number) =>
+        planOf(
+          { ...options, maxTtlMs: options.maxTtlMs && Math.max(options.maxTtlMs, longMs), quarantineTtlMs },
+          wanted,
+        ).outageGraceMs;
+      expect(graceWith(longMs)).toBe(wanted.graceMs);
+      expect(graceWith(Math.max(settings.horizonMs, longMs - 1_500))).toBeLessThan(wanted.graceMs);
+    });
+    await fc.assert(property, { seed: 1, numRuns: 1_000 });
+  },
+);
 
 test("for a command that holds no lock, --ttl raises a maxTtlMs that it exceeds, and no quarantine", () => {
   onTestFinished(() => void vi.unstubAllEnvs());

@@ -44,26 +44,30 @@ test("lead() resolves with the body's result if aborted during a valid term", as
   expect(await here.simulation.run(led)).toBe("done");
 });
 
-test("with onError, lead() resigns after each error, and campaigns again ever more slowly", async () => {
-  const here = await world("a", {}, 3);
-  const { locker } = client(here, 0);
-  let isDown = true;
-  const leasesAtErrors: number[] = [];
-  const onError = () => leasesAtErrors.push(locker.leases().length);
-  const led = locker.lead(
-    "scheduler",
-    {
-      onError,
-    },
-    () => (isDown ? Promise.reject(new Error("down")) : "up"),
-  );
-  await here.simulation.pass(60_000);
-  isDown = false;
-  expect(await here.simulation.run(led)).toBe("up");
-  expect(new Set(leasesAtErrors)).toEqual(new Set([0]));
-  expect(leasesAtErrors.length).toBeGreaterThan(12);
-  expect(leasesAtErrors.length).toBeLessThan(60);
-});
+test(
+  "with onError, lead() resigns after each error, and campaigns again ever more slowly",
+  { tags: ["slow"] },
+  async () => {
+    const here = await world("a", {}, 3);
+    const { locker } = client(here, 0);
+    let isDown = true;
+    const leasesAtErrors: number[] = [];
+    const onError = () => leasesAtErrors.push(locker.leases().length);
+    const led = locker.lead(
+      "scheduler",
+      {
+        onError,
+      },
+      () => (isDown ? Promise.reject(new Error("down")) : "up"),
+    );
+    await here.simulation.pass(60_000);
+    isDown = false;
+    expect(await here.simulation.run(led)).toBe("up");
+    expect(new Set(leasesAtErrors)).toEqual(new Set([0]));
+    expect(leasesAtErrors.length).toBeGreaterThan(12);
+    expect(leasesAtErrors.length).toBeLessThan(60);
+  },
+);
 
 test("an error of onError ends lead()", async () => {
   const here = await world("a", {}, 3);

@@ -17,21 +17,25 @@ test("a call that waits for a permit looks at a few slots, however many there ar
   looks.mockRestore();
 });
 
-test("a lone waiter queues for a few slots, and gets whichever its process releases", async () => {
-  await using locker = createLocker({ mode: "memory", waitMs: Infinity });
-  const pool = locker.semaphore("full", { permits: 300 });
-  const held = await Promise.all(Array.from({ length: 300 }, () => pool.acquire()));
-  const acquires = vi.spyOn(Shards.prototype, "acquire");
-  for (const [index, permit] of held.entries()) {
-    const waiting = pool.acquire();
-    await permit.release();
-    held[index] = await waiting;
-    expect(held[index].slot).toBe(permit.slot);
-  }
-  expect(acquires.mock.calls.length / held.length).toBeLessThan(20);
-  acquires.mockRestore();
-  await Promise.all(held.map((permit) => permit.release()));
-});
+test(
+  "a lone waiter queues for a few slots, and gets whichever its process releases",
+  { tags: ["slow"] },
+  async () => {
+    await using locker = createLocker({ mode: "memory", waitMs: Infinity });
+    const pool = locker.semaphore("full", { permits: 300 });
+    const held = await Promise.all(Array.from({ length: 300 }, () => pool.acquire()));
+    const acquires = vi.spyOn(Shards.prototype, "acquire");
+    for (const [index, permit] of held.entries()) {
+      const waiting = pool.acquire();
+      await permit.release();
+      held[index] = await waiting;
+      expect(held[index].slot).toBe(permit.slot);
+    }
+    expect(acquires.mock.calls.length / held.length).toBeLessThan(20);
+    acquires.mockRestore();
+    await Promise.all(held.map((permit) => permit.release()));
+  },
+);
 
 test("a bid's first attempt has the terms of the call that is next, and not of the one that made the bid", async () => {
   await using locker = createLocker({ mode: "memory" });

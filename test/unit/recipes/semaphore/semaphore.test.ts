@@ -38,7 +38,7 @@ test("after hitting a taken slot, a process finds a free slot with one read and 
   expect(second.tookMs).toBeCloseTo(ROUND_TRIP_MS, 6);
 });
 
-test("a waiting process gets any released permit within two round trips", async () => {
+test("a waiting process gets any released permit within two round trips", { tags: ["slow"] }, async () => {
   const here = await world("a b", {}, 3);
   for (const index of [0, 1, 2]) {
     const leases = await here.simulation.run(
