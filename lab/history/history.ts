@@ -24,6 +24,8 @@ export type HistoryEvent =
       /** The validity left when the grant was decided; a client that was paused since then has less. */
       readonly remainingMs: number;
       readonly minValidityMs: number;
+      /** Of a program's lock, which may outlast a lease's validity. */
+      readonly ttlMs?: number;
       /** The operation whose lease this one adopts, with the same holder and fence (T6). */
       readonly adopts?: Operation;
       readonly semaphore?: SemaphoreFact;

@@ -43,6 +43,7 @@ export async function init(
   { resetsFences, isForced }: InitTerms,
   context: ShardContext,
 ): Promise<readonly FleetNodeState[]> {
+  for (const { fleets } of shards) fleets.shared.isDeclaring = true;
   const voters = await examined(shards, context, !isForced);
   const [young, slots] = [seenYoung(voters), await slotsOn(voters)];
   const sign = isForced ? undefined : await objectionToInit(shards, voters, resetsFences, slots);

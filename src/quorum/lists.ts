@@ -27,7 +27,7 @@ export interface List {
   /** Empty without named shards. */
   readonly shard: string;
   readonly nodes: readonly ListedNode[];
-  /** Those that all clients of a key should share. */
+  /** Those that all clients of a key should share. Empty if unknown. */
   readonly options: string;
 }
 
@@ -103,6 +103,7 @@ export class Lists {
   /** The check is sent just before the attempt, so it costs no round trip. */
   beforeLock(lockMs: number): Promise<boolean> | undefined {
     const now = this.#context.clock.coarseNow();
+    this.#fleet.shared.isDeclaring = false;
     if (this.#context.notesWholeTtl === true && this.#fleet.canLock && this.#noteWhole(lockMs, now))
       return this.#check();
     if (now < this.#checkedUntil || this.#context.settings.readOnly) return undefined;
@@ -202,7 +203,7 @@ export class Lists {
     const { own } = this;
     for (const { voter, list, leftUs } of this.seen) {
       const { options: others } = list;
-      const isNews = others !== own.options && others !== this.#reported[voter.index];
+      const isNews = !["", own.options, this.#reported[voter.index]].includes(others);
       if (!isNews || leftUs < -1_000 * CHECKED_MS || !shareKeys(own, list)) continue;
       this.#reported[voter.index] = others;
       this.#context.events.emit(() => ({
@@ -304,7 +305,7 @@ export class Lists {
       enlist(
         this.#horizonsFor(voter),
         this.#id,
-        JSON.stringify(own),
+        JSON.stringify(this.#fleet.shared.isDeclaring ? { ...own, options: "" } : own),
         lastsMs,
         this.#runsToStore,
         voter.tableOf(undefined),

@@ -29,6 +29,8 @@ export interface FleetContext {
 }
 
 export class Shared {
+  /** From `init` until the first lock. Such a locker's options say nothing of how locks are taken. */
+  isDeclaring = false;
   readonly context: FleetContext;
   readonly terms: Terms;
   /** This client's name in lines. */

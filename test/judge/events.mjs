@@ -56,6 +56,7 @@ const EVENTS = {
     until: number,
     remainingMs: number,
     minValidityMs: number,
+    ttlMs: optional(number),
     adopts: optional(text),
     semaphore: optional(objectOf({ key: text, permits: number })),
     shared: optional(texts),

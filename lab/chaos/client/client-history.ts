@@ -166,6 +166,7 @@ export class ClientHistory {
       at,
       until: at + remainingMs,
       remainingMs,
+      ttlMs: watched.ttlMs,
       ...(shared && { shared }),
     });
     watch?.noted({ type: "settings", ...settingsOf(watched) });

@@ -9,6 +9,7 @@ const MARGIN = { share: 0.1, ms: 400 };
 interface OpenLock {
   readonly client: string;
   readonly key: string | undefined;
+  readonly ttlMs: number;
   readonly expiry: number;
 }
 
@@ -57,7 +58,8 @@ export class LockWatch {
     const expiry = until + MARGIN.share * (until - at) + MARGIN.ms;
     this.lastExpiry = Math.max(this.lastExpiry, expiry);
     const key = event.type === "acquired" ? event.keys[0] : this.#open.get(op)?.key;
-    this.#open.set(op, { client, key, expiry });
+    const ttlMs = (event.type === "acquired" ? event.ttlMs : this.#open.get(op)?.ttlMs) ?? 0;
+    this.#open.set(op, { client, key, ttlMs, expiry: Math.max(expiry, at + ttlMs) });
   }
 
   /** When the locks that the client has not released are gone from the servers. */
