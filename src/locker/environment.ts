@@ -89,14 +89,7 @@ export interface LockerParts extends ShardContext {
 
 export function partsOf(given: LockerOptions, environment: Environment, closing: AbortSignal): LockerParts {
   const options = withDefaultGuard(given, environment.defaultGuard?.());
-  const resolved = resolveOptions(options);
-  const settings = {
-    ...resolved,
-    horizonMs: Math.min(resolved.horizonMs, environment.horizonMs ?? Infinity),
-    ...(environment.hasNodeTimeout === false && { hasNodeTimeout: false }),
-    ...(environment.isOnlooker === true && { needsIds: resolved.isGuarded }),
-    ...(environment.needsOwnDates === true && { needsOwnDates: true }),
-  };
+  const settings = settingsIn(environment, resolveOptions(options));
   const events = new Events(settings.observer, environment.debugging?.());
   const clock = clockOf(environment.clocks(), settings, events);
   const background = settings.unref ? unrefed(clock) : undefined;
@@ -165,4 +158,14 @@ function onlyInThisRequest(kinds: CallKinds): CallKinds {
     };
   const { acquire, attempt, using, work } = kinds;
   return { acquire: checked(acquire), attempt: checked(attempt), using: checked(using), work: checked(work) };
+}
+
+function settingsIn(environment: Environment, resolved: Settings): Settings {
+  return {
+    ...resolved,
+    horizonMs: Math.min(resolved.horizonMs, environment.horizonMs ?? Infinity),
+    ...(environment.hasNodeTimeout === false && { hasNodeTimeout: false }),
+    ...(environment.isOnlooker === true && { needsIds: resolved.isGuarded }),
+    ...(environment.needsOwnDates === true && { needsOwnDates: true }),
+  };
 }

@@ -419,7 +419,7 @@ describe("a probe", () => {
     Object.assign(link.probe, { addresses: answerOf(before) });
     await resolvable({ host: "moving.test" }, new AbortController().signal);
     await read();
-    world.reply = { ...FAILED, refusal: "connection" };
+    world.reply = { ...FAILED, refusal: "connection" as const };
     expect((await probe()).fault).toBe(is ? undefined : "its name has another address now, and no route");
   });
 

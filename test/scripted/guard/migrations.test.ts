@@ -2,8 +2,10 @@
 import { expect, test } from "vitest";
 
 import type { SimServer } from "../../../lab/sim/index.ts";
-import { MANDATE_MS } from "../../../src/rules.ts";
 import { type Options, pairs, range, Scene, story, ttl } from "./scene.ts";
+
+/** The longest (M1). */
+const MANDATE_MS = 2_000;
 
 /** Each of the first `count` servers has a name, which can move to one of the others. */
 function behindNames(count: number, options: Options = {}) {
