@@ -121,7 +121,10 @@ test("works without permission for CLIENT SETNAME, and doesn't retry it on every
     await node.cli("CLIENT", "KILL", "USER", "poor");
   }
   await (await client.acquire("k")).release();
-  const log = (await node.cli("ACL", "LOG")) as unknown[];
+  // A probe may also have asked for CLIENT INFO.
+  const log = ((await node.cli("ACL", "LOG")) as unknown[][]).filter(
+    (entry) => !entry.includes("client|info"),
+  );
   expect(log).toHaveLength(1);
   expect(JSON.stringify(log)).toContain('"count",1,');
 });

@@ -105,7 +105,8 @@ test("bench prints what it is measuring to stderr", async () => {
   const { urls } = cluster;
   const { code, out, err } = await start(urls, "bench", "--at", "1,2", "--for", "300ms", "--json").end();
   expect([code, (JSON.parse(out) as { runs: unknown[] }).runs.length]).toEqual([0, 2]);
-  expect(err).toMatch(/^holdfast: measuring 1 at once \(0 ms of 300 ms\)\n$/);
+  // On a busy machine, its first lock takes long enough for a line of its own.
+  expect(err).toMatch(/^(holdfast: waits for .*\n)*holdfast: measuring 1 at once \(0 ms of 300 ms\)\n$/);
 });
 
 test.skipIf(!hasTmux)(
