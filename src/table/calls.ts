@@ -185,6 +185,13 @@ function usualTimes(ttlMs: number, terms: Terms): string {
   return `${ttlMs}000 ${reliedMs}000 ${terms.servers === 1 ? "0 0" : `${leadUs(terms) + 1} -`}`;
 }
 
+/** What lets the script try its short way with exclusive locks on one key each. */
+function usualText({ kind, ttlMs }: Request, terms: Terms): string {
+  if (kind === "lock") return usualTimes(ttlMs, terms);
+  if (kind === "keep" || kind === "adopt") return "";
+  return terms.isGuarded ? `${terms.horizonMs}000` : `${Number.MAX_SAFE_INTEGER}`;
+}
+
 /** The requests can share a call. `Known` follows these words. */
 export function take(requests: readonly [Request, ...Request[]], caller: Caller): Words {
   const { kind, ttlMs, shape } = requests[0];
@@ -194,7 +201,7 @@ export function take(requests: readonly [Request, ...Request[]], caller: Caller)
   for (let at = 0; at < requests.length; at++) hasPlaces ||= requests[at]?.place !== undefined;
   words.push(
     "take",
-    kind === "lock" && shape === "x" && !hasPlaces ? usualTimes(ttlMs, terms) : "",
+    shape === "x" && !hasPlaces ? usualText(requests[0], terms) : "",
     `${ttlMs}`,
     `${deadlineUs}`,
     `${kind} ${shape} ${self} ${reckoned ? `${reckoned.nowUs},${reckoned.slackUs},${reckoned.doubtUs}` : ""}`,
@@ -257,7 +264,8 @@ export function isTaken(reply: unknown): reply is Taken {
 
 type Details = [
   request: number,
-  word: Reason | "granted" | "voted",
+  /** Null for a grant. */
+  word: Reason | "voted" | null,
   holder: string | null,
   first: number,
   second: number,
@@ -273,11 +281,13 @@ export function answersIn(
   const { 0: nowUs, 1: mark, 3: refusal } = reply;
   if (refusal || incarnation === undefined)
     return requests.map(() => ({ reason: refusal || "changed", nowUs }));
-  const grant = { server, incarnation, nowUs, mark, born: mark, waiters: 0 };
-  const answers = requests.map((): Grant | Refusal => grant);
-  for (let at = 4; at < reply.length; at += 5) {
-    const [request, word, holder, first, second] = reply.slice(at, at + 5) as Details;
-    if (word === "granted") answers[request] = { ...grant, born: first, waiters: second };
+  let grant: Grant = { server, incarnation, nowUs, mark, born: mark, waiters: 0 };
+  const answers = new Array<Grant | Refusal>(requests.length);
+  for (let request = 0, at = 4; request < answers.length; request++) {
+    answers[request] = grant;
+    if (at >= reply.length || reply[at] !== request) continue;
+    const [, word, holder, first, second] = reply.slice(at, (at += 5)) as Details;
+    if (word === null) answers[request] = grant = { ...grant, born: first, waiters: second };
     else
       answers[request] = {
         reason: word === "voted" ? "held" : word,
@@ -296,7 +306,7 @@ export function withRefusals(reply: readonly unknown[], refusals: readonly unkno
   const changed = [...reply];
   for (let at = 4; at < reply.length; at += 5) {
     const refusal = refusals[reply[at] as number];
-    if (refusal !== undefined && reply[at + 1] === "granted") changed.splice(at + 1, 4, refusal, null, 0, 0);
+    if (refusal !== undefined && reply[at + 1] === null) changed.splice(at + 1, 4, refusal, null, 0, 0);
   }
   return changed;
 }

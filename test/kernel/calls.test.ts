@@ -93,8 +93,8 @@ test("a name without its time or its first mark comes before all others", () => 
 });
 
 test("M8: a plain key's refusal replaces only its own request's grant, and has no details", () => {
-  const second = [1, "granted", null, 5, 2];
-  expect(calls.withRefusals([9, 5, null, null, 0, "granted", null, 5, 2, ...second], ["foreign"])).toEqual([
+  const second = [1, null, null, 5, 2];
+  expect(calls.withRefusals([9, 5, null, null, 0, null, null, 5, 2, ...second], ["foreign"])).toEqual([
     9,
     5,
     null,

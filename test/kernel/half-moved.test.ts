@@ -62,14 +62,14 @@ const endOf = (server: Server) => server.entry("alice", "p:k")?.endsUs;
 describe("an extension", () => {
   test("follows a plain key that has moved, and leaves the table at the primary", async () => {
     const { primary, target, take } = halfMoved(["p:k"]);
-    expect(await take()).toEqual([at(0), at(0), null, null, 0, "granted", null, 5, 0]);
+    expect(await take()).toEqual([at(0), at(0), null, null, 0, null, null, 5, 0]);
     expect([endOf(primary), endOf(target)]).toEqual([at(2_000), at(1_000)]);
     expect([primary.plain("p:k")[1], target.plain("p:k")[1]]).toEqual([1_000, 2_000]);
   });
 
   test("follows a table that has moved, which still names the primary's process, and has the primary's time", async () => {
     const { primary, target, take } = halfMoved([TABLE]);
-    expect(await take()).toEqual([at(7), at(0), null, null, 0, "granted", null, 5, 0]);
+    expect(await take()).toEqual([at(7), at(0), null, null, 0, null, null, 5, 0]);
     expect([endOf(primary), endOf(target), primary.plain("p:k")[1]]).toEqual([at(1_000), at(2_050), 2_000]);
   });
 

@@ -1,8 +1,9 @@
 --[[
   Acquires, extends, adopts or keeps locks of one shape (T1 to T6).
 
-  Reply  the time, the mark, the head if the client has another, and why the whole call was refused. Each request
-         follows with its position, a word and three details, unless it is a new lock and was granted.
+  Reply  the time, the mark, the head if the client has another, and why the whole call was refused. Requests
+         follow with their position, the word of a refusal, and three details. One that is left out was granted like
+         the last that was, or as a new lock.
 ]]
 if operation == 'take' then
   local kind, shape, quarantine, horizon, lead, needs_plain, id, reckoning =
@@ -267,7 +268,7 @@ if operation == 'take' then
     is_granted = is_granted or not word
     if word or not is_new then
       local length = #reply
-      reply[length + 1], reply[length + 2], reply[length + 3] = index, word or 'granted', detail or false
+      reply[length + 1], reply[length + 2], reply[length + 3] = index, word or false, detail or false
       reply[length + 4], reply[length + 5] = left or born, word and #claims - 1 or waiters
     end
   end

@@ -109,6 +109,9 @@ function operations.sweep()
     end
   end
   set(CURSOR, page[1] ~= '0' and page[1])
+  if waiting and waiting < now then
+    set(WAITING, false)
+  end
   flush()
   return count
 end

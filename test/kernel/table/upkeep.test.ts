@@ -100,7 +100,7 @@ describe("T9: a sweep", () => {
     sweep(server, {}, 0);
     expect(server.rest).toEqual(["line:k", "lists", "waiting"]);
     sweep(server.to(2_001), {}, 0);
-    expect(server.rest).toEqual(["lists", "waiting"]);
+    expect(server.rest).toEqual(["lists"]);
   });
 });
 
