@@ -11,8 +11,10 @@ class Entry implements Timer {
   readonly unref: boolean;
   /** Undefined once the timer was cancelled or taken. */
   run: (() => void) | undefined;
-  /** Its place among the unsorted timers; -1 in the heap. */
+  /** Its place among the unsorted timers, or -1. */
   place: number;
+  /** A later timer that takes its place in the heap. */
+  follower: Entry | undefined;
 
   constructor(queue: TimerQueue, instant: Instant, run: () => void, unref: boolean, place: number) {
     this.queue = queue;
@@ -31,8 +33,8 @@ class Entry implements Timer {
 let sequence = 0;
 
 /**
- * Nearly all timers are cancelled within a round trip, so a new one stays unsorted until the next is looked for. In the binary heap, a
- * cancel only marks its entry, and the heap is compacted when half of it is marked.
+ * Nearly all timers are cancelled within a round trip, so a new one stays unsorted until the next is looked for. Most are added
+ * in order, so the binary heap has only the first of each ascending run. There, a cancel only marks its entry, until half are marked.
  */
 export class TimerQueue {
   /** How many timers are neither cancelled nor taken. */
@@ -43,6 +45,8 @@ export class TimerQueue {
   /** Never shrinks between two sortings, since V8 would allocate it again for each lock. */
   readonly #unsorted: (Entry | undefined)[] = [];
   #unsortedCount = 0;
+  /** In the heap and its runs, with the marked ones. */
+  #sortedCount = 0;
   readonly #onIdle: (() => void) | undefined;
 
   /** `onIdle` is called when `refs` drops to 0. */
@@ -53,9 +57,11 @@ export class TimerQueue {
   /** The instant of the earliest timer. */
   next(): Instant | undefined {
     if (this.#unsortedCount > 0) this.#sort();
-    while (this.#heap.length > 0 && this.#heap[0]?.run === undefined) {
-      const last = this.#heap.pop();
-      if (last !== undefined && this.#heap.length > 0) this.#sink(last);
+    for (let first = this.#heap[0]; first !== undefined && first.run === undefined; first = this.#heap[0]) {
+      const next = first.follower ?? this.#heap.pop();
+      first.follower = undefined;
+      this.#sortedCount--;
+      if (next !== undefined && next !== first) this.#sink(next);
     }
     return this.#heap[0]?.instant;
   }
@@ -76,7 +82,7 @@ export class TimerQueue {
       const last = this.#unsorted[--this.#unsortedCount] ?? entry;
       this.#unsorted[(last.place = entry.place)] = last;
       this.#unsorted[this.#unsortedCount] = undefined;
-    } else if (this.#heap.length > Math.max(SIZE_MIN, 2 * this.size)) this.#compact();
+    } else if (this.#sortedCount > Math.max(SIZE_MIN, 2 * this.size)) this.#compact();
     if (!entry.unref && --this.refs === 0) this.#onIdle?.();
   }
 
@@ -92,16 +98,30 @@ export class TimerQueue {
 
   #sort(): void {
     this.#unsortedCount = 0;
-    for (const entry of this.#unsorted.splice(0)) if (entry !== undefined) this.#rise(entry);
+    this.#insert(this.#unsorted.splice(0));
   }
 
   #compact(): void {
-    for (const entry of this.#heap.splice(0)) if (entry.run !== undefined) this.#rise(entry);
+    const entries = this.#heap.splice(0).flatMap((first) => [...runOf(first)]);
+    this.#sortedCount = 0;
+    this.#insert(entries);
+  }
+
+  #insert(entries: readonly (Entry | undefined)[]): void {
+    let last: Entry | undefined;
+    for (const entry of entries) {
+      if (entry !== undefined) entry.follower = undefined;
+      if (entry?.run === undefined) continue;
+      entry.place = -1;
+      this.#sortedCount++;
+      if (last !== undefined && isBefore(last, entry)) last.follower = entry;
+      else this.#rise(entry);
+      last = entry;
+    }
   }
 
   #rise(entry: Entry): void {
     let place = this.#heap.length;
-    entry.place = -1;
     while (place > 0) {
       const parentPlace = (place - 1) >> 1;
       const parent = this.#heap[parentPlace];
@@ -125,6 +145,10 @@ export class TimerQueue {
     }
     this.#heap[place] = entry;
   }
+}
+
+function* runOf(first: Entry): Generator<Entry> {
+  for (let each: Entry | undefined = first; each !== undefined; each = each.follower) yield each;
 }
 
 function isBefore(a: Entry, b: Entry): boolean {

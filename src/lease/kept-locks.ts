@@ -71,7 +71,7 @@ export class KeptLocks {
     if (turn !== undefined) await turn;
     const round = lock.keep(until - fleet.clock.now());
     await round.decided;
-    fleet.shared.gate.leave();
+    fleet.shared.gate.leave("renewal");
     // It was released by force, or has had another holder.
     if (round.refusals > fleet.voters.length - fleet.quorum) this.forget(lock);
     return round;

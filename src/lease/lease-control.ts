@@ -429,9 +429,9 @@ export class LeaseControl {
     const { lock, terms } = this;
     await this.resolveDoubt();
     // An extension on its way could put the lock back after the adopter's release.
-    for (let round: Round | undefined; round !== lock.round;) {
+    for (let round: Round | undefined; lock.round !== undefined && lock.round !== round;) {
       round = lock.round;
-      if (round?.kind !== "lock") await round?.complete();
+      if (round.kind !== "lock") await round.complete();
     }
     this.loseIfInDoubt();
     this.throwIfEnded();

@@ -11,7 +11,6 @@ import { reportsOf } from "../quorum/reports.ts";
 import type { Round } from "../quorum/round.ts";
 import type { FleetContext } from "../quorum/shared.ts";
 import type { Answer } from "../single/voter.ts";
-import { outside } from "../support/callbacks.ts";
 import { quoted } from "../support/text.ts";
 import { PATIENCE_MS, retryMs } from "../waiting/patience.ts";
 import { noteWaiters, type ObservedLease } from "./lease-events.ts";
@@ -65,23 +64,25 @@ export class Renewal {
   /** A server may lack the lock, or its fence. */
   #isRestoreDue = false;
   /** The round that is waiting for its turn or its answers, and the ttl by which it extends the lock. */
-  #asking: Promise<void> | undefined;
+  #asking: Promise<Round | undefined> | undefined;
   #askedMs = 0;
   /** Whether the observer hears of that round. */
   #isNews = false;
-  readonly #waits = new Set<Latch>();
+  /** How many rounds it has begun. */
+  #rounds = 0;
+  #waits: Set<Latch> | undefined;
 
   constructor(control: RenewedLease) {
     this.#control = control;
     this.ttlMs = control.terms.call.askedTtlMs;
-    control.lock.beforeWin = () => control.isOpenAt(control.clock.now());
-    control.lock.onRound = (round) => this.#onRound(round);
+    control.lock.renewer = this;
   }
 
   /** Call at the end of the lease's youth. On a quorum, the servers learn the fence only from a later request. */
   start(): void {
-    const { fleet, round } = this.#control.lock;
-    this.#isRestoreDue ||= fleet.quorum > 1 && round?.kind === "lock";
+    const { lock } = this.#control;
+    this.#isRestoreDue ||= lock.fleet.quorum > 1 && lock.round?.kind === "lock";
+    lock.retireRound();
     this.#schedule();
   }
 
@@ -155,7 +156,7 @@ export class Renewal {
   }
 
   #endWaits(): void {
-    for (const wait of this.#waits) wait.settle();
+    this.#waits?.forEach((wait) => wait.settle());
   }
 
   /** When an extension is due, and when a confirmation. */
@@ -174,17 +175,24 @@ export class Renewal {
   }
 
   #schedule(): void {
-    const { clock, isOpen } = this.#control;
+    const { clock, isOpen, lock } = this.#control;
     this.#timer?.cancel();
     if (!isOpen || this.isPaused || this.#isBeating) return;
     const { at } = this.#due;
-    if (this.#isRestoreDue || at <= clock.coarseNow()) outside(() => void this.#beat());
-    else if (at < Infinity) this.#timer = clock.at(at, () => void this.#beat(), true);
+    const leftMs = at - clock.coarseNow();
+    // In a crowd, the next renewal restores the lock as soon as a round of its own would, and keeps no new lock waiting.
+    const isCrowded = lock.fleet.shared.gate.isFull && leftMs <= BEAT_FRACTION * lock.fleet.terms.horizonMs;
+    if ((this.#isRestoreDue && !isCrowded) || leftMs <= 0) this.#beat();
+    else if (at < Infinity) this.#timer = clock.at(at, () => this.#beat(), true);
   }
 
-  async #beat(): Promise<void> {
-    const { clock } = this.#control;
+  #beat(): void {
     this.#isBeating = true;
+    this.#control.lock.fleet.shared.gate.whenOpen(() => void this.#renew());
+  }
+
+  async #renew(): Promise<void> {
+    const { clock } = this.#control;
     this.#control.warnIfDropped();
     await this.#pursue(
       () => (clock.now() >= this.#due.extendsAt ? this.#lockTtlMs(this.ttlMs) : 0),
@@ -231,10 +239,10 @@ export class Renewal {
       if (round === undefined || !control.isOpen || givesUp(round)) break;
       // A silent server may yet answer, and only the last round can win. So only a server's return is a reason to ask again.
       const wait = new Latch(clock, this.#delayMs(round, repeats), round.isPending ? [] : [change]);
-      this.#waits.add(wait);
+      (this.#waits ??= new Set()).add(wait);
       await wait.settled;
       this.#waits.delete(wait);
-      if (round.win !== undefined && lock.round === round) return true;
+      if (round.hasCounted) return true;
     }
     return false;
   }
@@ -251,14 +259,15 @@ export class Renewal {
 
   /** Resolves to a decided round that began after this call, and shares it with other callers. Undefined if the lease has ended. */
   async #ask(ttlOf: () => number): Promise<Round | undefined> {
-    const { lock } = this.#control;
-    const before = lock.round;
-    while (this.#asking !== undefined) await this.#asking;
-    if (lock.round === before || this.#askedMs < ttlOf()) await (this.#asking = this.#send(ttlOf));
-    return lock.round === before ? undefined : lock.round;
+    const before = this.#rounds;
+    let last: Round | undefined;
+    while (this.#asking !== undefined) last = await this.#asking;
+    const shared = this.#rounds === before ? undefined : last;
+    if (shared !== undefined && this.#askedMs >= ttlOf()) return shared;
+    return (await (this.#asking = this.#send(ttlOf))) ?? shared;
   }
 
-  async #send(ttlOf: () => number): Promise<void> {
+  async #send(ttlOf: () => number): Promise<Round | undefined> {
     const control = this.#control;
     const { clock, lock } = control;
     const turn = lock.fleet.shared.gate.enter("renewal");
@@ -268,18 +277,24 @@ export class Renewal {
       this.#askedMs = ttlOf();
       this.#isNews = this.#askedMs > 0 || this.calls > 0 || clock.now() >= this.#due.at;
       this.#isRestoreDue = false;
+      this.#rounds++;
       round = this.#isNews ? lock.renew(this.#askedMs) : lock.restore();
     }
     await round?.decided;
-    lock.fleet.shared.gate.leave();
+    lock.fleet.shared.gate.leave("renewal");
     this.#asking = undefined;
-    if (round === undefined || round.win !== undefined || round.isGone || !control.isOpen) return;
+    if (round === undefined || round.win !== undefined || round.isGone || !control.isOpen) return round;
     this.failed = round;
     this.#emitFailure("unknown");
+    return round;
+  }
+
+  beforeWin(): void {
+    this.#control.isOpenAt(this.#control.clock.now());
   }
 
   /** Also for a round that late answers decide. */
-  #onRound(round: Round): void {
+  onRound(round: Round): void {
     const control = this.#control;
     const { clock, lease, terms } = control;
     this.#endWaits();

@@ -4,7 +4,7 @@
  */
 import type { Instant } from "../clock/clock.ts";
 import { isShared, type SharedKeys } from "../lease/lock-keys.ts";
-import { type Claim, lastingMs, type Stamps, stampOf } from "../rules.ts";
+import { type Claim, covers, lastingMs, type Stamps, stampOf } from "../rules.ts";
 import type { Answer } from "../single/voter.ts";
 import { FIRST_KEEPER, type Grant, type Kind, type Lock, type Place, type Request } from "../table/calls.ts";
 import { holderOf } from "../table/holder.ts";
@@ -40,6 +40,14 @@ export interface ReleaseReport {
   readonly uncertain: readonly string[];
 }
 
+/** Whoever renews a lock. */
+interface Renewer {
+  /** Called before a round moves the times, so that a lease which has ended meanwhile stays ended. */
+  beforeWin(): void;
+  /** Called whenever a round wins or proves the lock gone, and when the last answer of one that has not won has come. */
+  onRound(round: Round): void;
+}
+
 /** What the thread that renews a lock reports of it. */
 export type LockTimes = Pick<HeldLock, "endsAt" | "validUntil" | "confirmedAt" | "ttlMs" | "waiters">;
 
@@ -69,7 +77,7 @@ function ask(fleets: Fleets, wish: Wish, place: Place | undefined): Promise<Held
     place,
   });
   return round.decided.then(() => {
-    fleet.shared.gate.leave();
+    fleet.shared.gate.leave("lock");
     return (
       enlisted?.then((mayLock) => outcomeOf(fleet, wish, round, mayLock)) ??
       outcomeOf(fleet, wish, round, true)
@@ -155,13 +163,10 @@ export class HeldLock implements Claimant, Lock {
   waiters = 0;
   /** Of its requests while it is valid. */
   validKind: Kind = "extend";
-  /** The last one. Only its votes count. */
+  /** The last one, until `retireRound`. Only its votes count. */
   round: Round | undefined;
   releasing: Releasing | undefined;
-  /** Called whenever a round wins or proves the lock gone, and when its last answer has come. */
-  onRound: ((round: Round) => void) | undefined;
-  /** Called before a round moves the times, so that a lease which has ended meanwhile stays ended. */
-  beforeWin: (() => void) | undefined;
+  renewer: Renewer | undefined;
   readonly #fleet: Fleet;
   #stamps: Stamps;
   /** The last request that has kept it after its lease. */
@@ -169,7 +174,6 @@ export class HeldLock implements Claimant, Lock {
   /** The TTL by which the last round extends the lock; 0 if it only confirms it. */
   #extendsMs = 0;
   #isRestoring = false;
-  #hasCounted = false;
   /** The start of the last round that has won. */
   #wonAt: Instant = -Infinity;
   /** An earlier round whose late answers have since proved it gone. */
@@ -209,8 +213,11 @@ export class HeldLock implements Claimant, Lock {
 
   /** By server: what the lease knows of the votes that have counted (C5). */
   get stamps(): Stamps {
-    const stamps = [...this.#stamps];
-    for (const vote of this.round?.counted ?? []) stamps[vote.server] = stampOf(vote);
+    let stamps = this.#stamps;
+    // The second copy has no spare room.
+    for (const vote of this.round?.counted ?? [])
+      if (!covers(stamps[vote.server], vote))
+        stamps = Object.assign(stamps.slice(), { [vote.server]: stampOf(vote) }).slice();
     return stamps;
   }
 
@@ -259,7 +266,8 @@ export class HeldLock implements Claimant, Lock {
     this.fleet.upkeep?.lists.beforeExtension(ttlMs);
     this.#stamps = this.stamps;
     this.#leaveRound();
-    [this.#extendsMs, this.#isRestoring, this.#hasCounted] = [ttlMs, false, false];
+    this.#extendsMs = ttlMs;
+    this.#isRestoring = false;
     this.round = new Round(this.fleet, this.#request(kind, Math.max(1, ttlMs, this.leftMs)), this);
     this.#servers |= this.round.sentTo;
     return this.round;
@@ -276,21 +284,33 @@ export class HeldLock implements Claimant, Lock {
     this.#diedOn |= round.diedOn;
     if (this.releasing !== undefined) return;
     if (round !== this.round) return this.#onEarlierAnswer(round);
-    const isNews = round.win !== undefined && !this.#hasCounted;
-    if (isNews) this.beforeWin?.();
+    const isNews = round.win !== undefined && !round.hasCounted;
+    if (isNews) this.renewer?.beforeWin();
     if (isNews) this.#count(round);
-    if (isNews || (round.win === undefined && (round.isGone || !round.isPending))) this.onRound?.(round);
+    if (isNews || (round.win === undefined && (round.isGone || !round.isPending)))
+      this.renewer?.onRound(round);
+    if (this.renewer !== undefined) this.retireRound();
+  }
+
+  /** A round that has won and has all its answers leaves only stamps. Keeping it would make a renewal take half as long again. */
+  retireRound(): void {
+    const { round } = this;
+    if (round?.win === undefined || round.isPending) return;
+    this.#stamps = this.stamps;
+    this.#leaveRound();
+    this.round = undefined;
   }
 
   /** Every round since the last win can prove the lock gone. The last round's answer may be queued far behind. */
   #onEarlierAnswer(round: Round): void {
     if (!round.isGone || round.t0 <= this.#wonAt) return;
     this.#goneIn = round;
-    this.onRound?.(round);
+    this.renewer?.onRound(round);
   }
 
-  #count({ t0, validUntil, win }: Round): void {
-    this.#hasCounted = true;
+  #count(round: Round): void {
+    const { t0, validUntil, win } = round;
+    round.hasCounted = true;
     this.#wonAt = t0;
     this.#goneIn = undefined;
     if (this.#isRestoring) return;

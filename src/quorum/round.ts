@@ -60,6 +60,8 @@ export class Round implements Ballot {
   /** The lease can never again have a quorum. */
   isGone = false;
   isDecided = false;
+  /** Its lock has taken the win, which it does only for its last round. */
+  hasCounted = false;
   /** For a round that is decided. */
   onLateAnswer: ((server: number, answer: Answer) => void) | undefined;
   readonly decided: Promise<void>;

@@ -26,8 +26,10 @@ async function held(letters = "ggg", wish: Partial<Wish> = {}, site = fleetOf(le
   const { outcome } = await tried(letters, wish, site);
   const lock = outcome as HeldLock;
   const steps: string[] = [];
-  lock.beforeWin = () => steps.push(`before ${lock.validUntil}`);
-  lock.onRound = ({ win, isGone }) => steps.push(win ? "won" : isGone ? "gone" : "failed");
+  lock.renewer = {
+    beforeWin: () => steps.push(`before ${lock.validUntil}`),
+    onRound: ({ win, isGone }) => steps.push(win ? "won" : isGone ? "gone" : "failed"),
+  };
   return { ...site, lock, steps, last: () => site.voters[0]?.ballots.at(-1) };
 }
 
@@ -262,7 +264,7 @@ describe("a held lock", () => {
     answer(".m.", {}, -2);
     expect([steps, lock.evidence === first, lock.isRefused]).toEqual([["gone"], true, true]);
     answer("ggg");
-    expect([lock.evidence === second, lock.isRefused]).toEqual([true, false]);
+    expect([second.hasCounted, lock.evidence, lock.isRefused]).toEqual([true, undefined, false]);
   });
 
   test.each([0, 1])("a round from %d ms before one that has won proves nothing", async (ms) => {
