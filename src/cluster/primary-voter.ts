@@ -159,7 +159,8 @@ export class PrimaryVoter extends RedisVoter implements TablesOwner {
     known: calls.Known,
   ): readonly Answer[] | Fault | Promise<Fault> {
     const { 0: nowUs, 1: mark, 3: refusal } = reply;
-    const [text, slot] = [reply[2] ?? known.head, batch.slot as number];
+    const text = reply[2] ?? known.head;
+    const slot = batch.slot as number;
     const head = calls.parseHead(text);
     if (refusal === "changed" || head === undefined || head.process !== this.table.head?.process)
       return this.#tend(slot);

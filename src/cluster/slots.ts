@@ -50,7 +50,7 @@ export function tableOf(slot: number): string {
 
 /** Refuses keys in different slots, since a script runs on one server. */
 export function checkSlots(keys: readonly string[], prefix: string): void {
-  const odd = keys.find((key) => !hasHashTag(prefix + key) && (prefix + key).includes("}"));
+  const odd = keys.find((key) => (prefix + key).includes("}") && !hasHashTag(prefix + key));
   if (odd !== undefined)
     throw new OptionRangeError("key", "have no } in cluster mode, except as the end of a {tag}", odd);
   if (keys.length > 1) checkOneSlot(keys, prefix);

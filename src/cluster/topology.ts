@@ -226,7 +226,7 @@ export class Topology {
     this.#next = outside(() =>
       this.#clock.at(at, () => {
         this.#nextAt = Infinity;
-        this.#poll();
+        if (this.#isTroubled) this.#poll();
       }),
     );
   }

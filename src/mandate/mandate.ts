@@ -5,7 +5,7 @@
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import type { Confirmation, Denial } from "../redis/authority.ts";
 import type { Link } from "../redis/link.ts";
-import type { Terms } from "../rules.ts";
+import { MANDATE_MS, type Terms } from "../rules.ts";
 import type { Info } from "../single/reading.ts";
 import type { Head } from "../table/calls.ts";
 import { outside } from "../support/callbacks.ts";
@@ -174,8 +174,11 @@ export class Mandate {
   get #dueAt(): Instant {
     const { lastsMs = Infinity } = this;
     const leadMs = LEAD_MS * Math.round(1 + (2 * this.#tookMs) / LEAD_MS);
-    const periodMs = Math.ceil(Math.min(RENEWAL_MS.most, Math.max(lastsMs / 2, lastsMs - leadMs)));
-    return (Math.floor((this.#held?.askedAt ?? -Infinity) / periodMs) + 1) * periodMs;
+    const goodMs = Math.ceil(Math.max(lastsMs / 2, lastsMs - leadMs));
+    const periodMs = Math.min(RENEWAL_MS.most, goodMs);
+    const { calledAt = -Infinity, askedAt = -Infinity } = this.#held ?? {};
+    // A cluster's confirmation counts from before its question.
+    return Math.min((Math.floor(calledAt / periodMs) + 1) * periodMs, askedAt + Math.min(goodMs, MANDATE_MS));
   }
 
   #plan(): void {

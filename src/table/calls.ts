@@ -50,13 +50,15 @@ export interface Head extends Incarnation {
 }
 
 const NO_NAMES: Head["names"] = {};
+const HEAD = /^1\|([01])\|([^|]*)\|([^|]*?(?:(?:@(\d+))?\+(\d+))?)\|(\d*)\|([^|]*)\|([^|]*)\|(\d*)\|?(.+)?/;
 
 /** Undefined for a missing table, and for another version's. */
 export function parseHead(text: unknown): Head | undefined {
-  const [, used, process = "", name, date, past, lineage = "", evicted = "", names] =
-    /^1\|([01])\|([^|]*)\|([^|]*)\|(\d*)\|([^|]*)\|([^|]*)\|(\d*)\|?(.+)?/.exec(String(text)) ?? [];
-  if (name === undefined) return undefined;
-  const [, beganUs = 0, firstMark = 0] = /(?:@(\d+))?\+(\d+)$/.exec(name) ?? [];
+  const found = HEAD.exec(String(text));
+  if (found === null) return undefined;
+  // A cluster's client reads one with each vote, and a pattern of an array would iterate.
+  const { 1: used, 2: process = "", 3: name = "", 4: beganUs = 0, 5: firstMark = 0, 6: date } = found;
+  const { 7: past, 8: lineage = "", 9: evicted = "", 10: names } = found;
   return {
     name,
     beganUs: Number(beganUs),
