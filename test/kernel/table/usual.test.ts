@@ -98,3 +98,21 @@ test.each([USED, unused()])(
     expect(server.give({ key: "a" })).toEqual([]);
   },
 );
+
+test.each([
+  ["has ended 1 µs ago", 1_000.001, {}],
+  ["has another keeper", 1, { keeper: "other" }],
+  ["has a lower fence", 1, { fence: at(0) - 1 }],
+  ["has a lower fence than the mark", 1, { fence: 7 }],
+])("they agree with the rules if the second of two locks %s", (_, ms, second) => {
+  const [usual, general] = [LUA, ONLY_RULES].map((script) => {
+    const server = Object.assign(new Server(), { script });
+    server.takeAll([{ key: "a" }, { key: "b" }]);
+    server.run("HSET", server.table, "holdfast:key:mark", `${at(5)}`);
+    const first = { key: "a", kind: "confirm", fence: at(0) } as const;
+    server.run("SET", "a", "alice");
+    server.run("SET", "b", "alice");
+    return [server.to(ms).takeAll([first, { ...first, key: "b", ...second }]), stateOf(server)];
+  });
+  expect(usual).toEqual(general);
+});
