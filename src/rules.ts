@@ -84,7 +84,7 @@ export const UNSLEWED = 0.01;
 export const DRIFT_FACTOR = 0.085;
 /** A longer mandate lengthens the quarantine after a failover; a shorter one must be renewed more often. */
 export const MANDATE_MS = 2_000;
-/** With less, nearly every request would need a new connection, and a busy client would get no lock. */
+/** With less, a client in use would open a new connection every few hundred ms, and a slow one would delay its votes. */
 const BRIEF_MS_MIN = 500;
 /** Redis expires a plain key on a grid of 1 ms, and each end of a TTL is rounded. */
 export const GRID_MS = 2;
