@@ -297,7 +297,7 @@ export class HeldLock implements Claimant, Lock {
     const { round } = this;
     if (round?.win === undefined || round.isPending) return;
     this.#stamps = this.stamps;
-    this.#leaveRound();
+    this.#diedOn |= round.diedOn;
     this.round = undefined;
   }
 

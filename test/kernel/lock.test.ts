@@ -353,6 +353,18 @@ describe("a held lock", () => {
     expect(released()).toBe("21122");
   });
 
+  test("forgets a round only with its last answer, and keeps its stamps and where it has died", async () => {
+    const { lock, answer, released, deadlines } = await held("gg.");
+    lock.retireRound();
+    expect(lock.round?.kind).toBe("lock");
+    answer("..u");
+    lock.retireRound();
+    expect([lock.round, lock.stamps]).toEqual([undefined, [0, 1].map(() => ({ name: "old", mark: 5 }))]);
+    lock.release();
+    for (const run of deadlines) run();
+    expect(released()).toBe("112");
+  });
+
   test("is released again where its first request has died", async () => {
     const { lock, released, deadlines } = await held("ggu");
     lock.release();

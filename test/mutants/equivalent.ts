@@ -109,7 +109,6 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   CROWD: [[1, "It only bounds memory. A test fills no table with 10,000 fields"]],
   newHead: [[4, "The server sets the time and the first mark"]],
   give: [[1, EARLY]],
-  answersIn: [[1, "It takes five words of the slice"]],
 
   // The script
   "1-call.lua": [
@@ -120,8 +119,11 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
   ],
   "2-usual.lua": [
     [1, "The loop begins at 2"],
-    [3, FROM_START],
+    [4, FROM_START],
     [1, NO_PATTERN],
+    [2, "Further words of `unpack` are dropped"],
+    [1, "The loop ends at the first request that isn't there"],
+    [1, "The same fence gives the same text"],
     [1, "The general path then finds nothing left to release"],
   ],
   "3-fields.lua:in_parts": [
@@ -146,6 +148,7 @@ export const EQUIVALENT: Readonly<Record<string, readonly (readonly [count: numb
     [2, "For a lease, the loop ends at once or removes what `examine` would"],
     [3, "A new lock's birth isn't sent, and every other is at least 1"],
   ],
+  "7-take.lua:defer": [[1, "The line is sorted, so no later waiter comes first"]],
   "7-take.lua:new_entry": [[3, EARLY]],
   "7-take.lua:hides_until": [[2, EARLY]],
   "7-take.lua:examine": [

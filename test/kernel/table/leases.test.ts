@@ -2,20 +2,26 @@
 import { describe, expect, test } from "vitest";
 
 import { READERS } from "../../../src/table/names.ts";
-import { at, LONE, NO_PLAIN_KEY, QUORUM, Server, unused, USED } from "./server.ts";
+import { LUA } from "../../../src/table/script.ts";
+import { at, LONE, NO_PLAIN_KEY, ONLY_RULES, QUORUM, Server, unused, USED } from "./server.ts";
 
 const FENCE = at(0);
 const BOB = { holder: "bob" };
 const EXTEND = { kind: "extend", fence: FENCE } as const;
 const adoption = (keeper: string, from = "-") => ({ kind: "adopt", fence: FENCE, keeper, from }) as const;
 
-function held(asked = {}, terms = LONE): Server {
+function heldOn(asked = {}, terms = LONE): Server {
   const server = new Server(terms);
   server.take(asked);
   return server;
 }
 
-describe("an extension", () => {
+describe.each([
+  ["the usual path", LUA],
+  ["the general path", ONLY_RULES],
+])("an extension on %s", (_, script) => {
+  const held = (...given: Parameters<typeof heldOn>) => Object.assign(heldOn(...given), { script });
+
   test("T3, T4: raises the end, the reliance and the mark, and keeps the entry's birth", () => {
     const server = Object.assign(held({}, QUORUM), { isFull: true });
     expect(server.to(500).take({ ...EXTEND, ttlMs: 20_000 })).toMatchObject({
@@ -149,7 +155,7 @@ describe("an extension", () => {
 });
 
 test("T3: a kept lock has exactly its TTL, and nobody relies on it", () => {
-  const server = held({ ttlMs: 5_000 });
+  const server = heldOn({ ttlMs: 5_000 });
   server.take({ ...EXTEND, kind: "keep" });
   expect([server.entry(), server.plain()]).toMatchObject([
     { endsUs: at(1_000), reliedUs: 0 },
@@ -171,7 +177,7 @@ test.each([
 
 describe("T6", () => {
   test("an adoption replaces the keeper, and only the new one extends or releases", () => {
-    const server = held();
+    const server = heldOn();
     expect([
       server.verdict(adoption("one")),
       server.verdict(adoption("one")),
@@ -185,19 +191,19 @@ describe("T6", () => {
   });
 
   test("a writer's token never gets an entry that was downgraded", () => {
-    const server = held({ ttlMs: 60_000 });
+    const server = heldOn({ ttlMs: 60_000 });
     server.take({ ...EXTEND, shape: "s" });
     expect(server.to(20_000).verdict(adoption("one"))).toBe("kept");
   });
 
   test("an adopter releases an entry that its adoption has not reached", () => {
-    const server = held();
+    const server = heldOn();
     server.give({ keeper: "one", from: "-" });
     expect([server.rest, server.plain()]).toEqual([[], NO_PLAIN_KEY]);
   });
 
   test("a second adoption waits until the first adopter can't rely on the entry, and raises the mark to that time", () => {
-    const server = held({ ttlMs: 60_000 });
+    const server = heldOn({ ttlMs: 60_000 });
     server.take(adoption("one"));
     const reckoned = (ms: number) => ({ reckoned: { nowUs: at(ms), slackUs: 1e9, doubtUs: 0 } });
     expect([server.to(10_000).verdict(adoption("two"), reckoned(11_000)), server.mark]).toEqual([
@@ -210,7 +216,7 @@ describe("T6", () => {
   });
 
   test("an entry that was taken from a lapsed keeper is new to every request but an adoption", () => {
-    const server = held({ ttlMs: 60_000 });
+    const server = heldOn({ ttlMs: 60_000 });
     server.take(adoption("one"));
     server.to(11_000).take({ ...EXTEND, key: "other", fence: at(20_000) });
     expect(server.take(adoption("two"))).toMatchObject({ born: 5, mark: at(20_000) + 1 });
@@ -218,7 +224,7 @@ describe("T6", () => {
   });
 
   test("a failed adoption restores the previous keeper, also after a repeat", () => {
-    const server = held();
+    const server = heldOn();
     for (const each of [adoption("one"), adoption("two", "one"), adoption("two", "one")]) server.take(each);
     server.isFull = true;
     const keepers = ["one", "two"].map(
@@ -272,7 +278,7 @@ describe("T7", () => {
     server.order({ op: "revoke", keys: ["none", "k"], holder });
 
   test("nobody extends or adopts a revoked entry, and its removal raises the mark to the bound on its fence", () => {
-    const server = Object.assign(held({}, QUORUM), { isFull: true });
+    const server = Object.assign(heldOn({}, QUORUM), { isFull: true });
     revoke(server);
     expect(server.plain()).toEqual(NO_PLAIN_KEY);
     server.isFull = false;
@@ -284,20 +290,20 @@ describe("T7", () => {
   });
 
   test("it needs no plain key on a full server", () => {
-    const server = Object.assign(held(), { isFull: true });
+    const server = Object.assign(heldOn(), { isFull: true });
     server.run("DEL", "k");
     revoke(server);
     expect(server.field("k")).toContain("\n! ");
   });
 
   test("a rival removes it at once", () => {
-    const server = held();
+    const server = heldOn();
     revoke(server);
     expect(server.take(BOB).mark).toBe(FENCE);
   });
 
   test("ends another library's lock, and no other holder's", () => {
-    const server = held();
+    const server = heldOn();
     revoke(server, "bob");
     expect([server.entry()?.keeper, server.plain()[0]]).toEqual(["-", "alice"]);
     server.run("SET", "none", "bob");
@@ -306,7 +312,7 @@ describe("T7", () => {
   });
 
   test("leaves the plain key to the other readers", () => {
-    const server = held({ shape: "s" });
+    const server = heldOn({ shape: "s" });
     server.take({ ...BOB, shape: "s" });
     revoke(server);
     expect(server.plain()[0]).toBe(READERS);

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 
 import { FIELDS, READERS, TABLE } from "../../../src/table/names.ts";
-import { at, LONE, NO_PLAIN_KEY, QUORUM, Server, unused, USED } from "./server.ts";
+import { at, LONE, NO_PLAIN_KEY, ONLY_RULES, QUORUM, Server, unused, USED } from "./server.ts";
 
 const BOB = { holder: "bob" };
 const TRUST = { terms: { ...LONE, isGuarded: false } };
@@ -382,12 +382,11 @@ describe("readers", () => {
 describe.each([
   ["the usual path", false],
   ["the general path", true],
-])("a release on %s", (_, hasWaiters) => {
+])("a release on %s", (_, isGeneral) => {
   function held(...keys: string[]): Server {
     const server = new Server();
     for (const key of keys) server.take({ key });
-    if (hasWaiters) server.run("HSET", TABLE, "holdfast:key:waiting", `${at(9_000)}`);
-    return server;
+    return Object.assign(server, isGeneral && { script: ONLY_RULES });
   }
   const locksOn = (server: Server) => server.rest.filter((field) => field !== "waiting");
 

@@ -27,6 +27,9 @@ export const USED = `1|1|${PROCESS}|old@${at(-60_000)}+5|0|new||`;
 export const unused = (dateUs: number | "" = 0, beganUs = at(-60_000)): string =>
   `1|0|${PROCESS}|young@${beganUs}+5|${dateUs}|new||`;
 
+/** The script without its short ways. */
+export const ONLY_RULES = LUA.replace("local granted", "has_line = true local granted");
+
 export type Asked = Partial<calls.Request> & { readonly key?: string };
 
 export class Server {
@@ -192,6 +195,12 @@ export class Server {
   /** Also one that has ended, but none that is revoked. */
   entry(holder = "alice", key = "k") {
     return new Map(keysIn(this.fields, 0)).get(key)?.entries.find((entry) => entry.holder === holder);
+  }
+
+  /** With the plain keys `a` to `c`. Only the general rules delete the note that somebody has waited. */
+  get state(): unknown[] {
+    const fields = [...this.fields].filter(([field]) => !field.endsWith(":waiting"));
+    return [Object.fromEntries(fields), ["a", "b", "c"].map((key) => this.plain(key))];
   }
 
   /** Its value and its TTL. */

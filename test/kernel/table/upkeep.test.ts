@@ -93,6 +93,14 @@ describe("T9: a sweep", () => {
     expect(server.rest).toEqual(["living"]);
   });
 
+  test("leaves a writer's plain key, which may be another library's by now", () => {
+    const server = new Server();
+    server.take();
+    server.to(2_000).run("SET", "k", "alice", "PX", "1");
+    sweep(server, {}, 0);
+    expect([server.rest, server.plain()]).toEqual([[], ["alice", 1]]);
+  });
+
   test("removes a line only without waiters, and never takes a list for an entry", () => {
     const server = new Server();
     server.order({ op: "queue", key: "k", isWatcher: false, place: PLACE });
