@@ -172,14 +172,10 @@ export function fenceOf(earliestUs: number, largestMark: number): number {
  * removal, which raised the mark, and at a mark of at least the fence (T4).
  */
 export function isKnown(vote: Vote, { fence, stamps, trustsDisks }: Claim): boolean {
-  const { firstMark, dateUs } = vote.incarnation;
+  const { name, firstMark, dateUs } = vote.incarnation;
   const isFirst = !stamps[vote.server] && firstMark <= vote.born && vote.born < fence && dateUs <= fence;
   if (trustsDisks === true && vote.born < fence) return true;
-  return isFirst || stamps.some((stamp) => covers(stamp, vote));
-}
-
-export function covers(stamp: Stamps[number], { incarnation, born }: Vote): boolean {
-  return stamp?.name === incarnation.name && born <= stamp.mark;
+  return isFirst || stamps.some((stamp) => stamp?.name === name && vote.born <= stamp.mark);
 }
 
 export function stampOf({ incarnation, mark }: Vote): Stamp {

@@ -175,14 +175,11 @@ export class Renewal {
   }
 
   #schedule(): void {
-    const { clock, isOpen, lock } = this.#control;
+    const { clock, isOpen } = this.#control;
     this.#timer?.cancel();
     if (!isOpen || this.isPaused || this.#isBeating) return;
     const { at } = this.#due;
-    const leftMs = at - clock.coarseNow();
-    // In a crowd, the next renewal restores the lock. A round of its own would double the load, and come no sooner.
-    const isCrowded = lock.fleet.shared.gate.isFull && leftMs <= BEAT_FRACTION * lock.fleet.terms.horizonMs;
-    if ((this.#isRestoreDue && !isCrowded) || leftMs <= 0) this.#beat();
+    if (this.#isRestoreDue || at <= clock.coarseNow()) this.#beat();
     else if (at < Infinity) this.#timer = clock.at(at, () => this.#beat(), true);
   }
 

@@ -29,7 +29,13 @@ import { ThreadLink } from "../recipes/thread/thread-link.ts";
 
 export interface Environment extends Pick<
   ShardContext,
-  "databases" | "notesWholeTtl" | "isOnlooker" | "ignoresGarbage" | "areServersNew" | "onInitDeclined"
+  | "databases"
+  | "notesWholeTtl"
+  | "keepsRounds"
+  | "isOnlooker"
+  | "ignoresGarbage"
+  | "areServersNew"
+  | "onInitDeclined"
 > {
   /** A horizon below the locker's own quarantine, which other clients' shorter one then covers too. */
   readonly horizonMs?: number;

@@ -4,7 +4,7 @@
  */
 import type { Instant } from "../clock/clock.ts";
 import { isShared, type SharedKeys } from "../lease/lock-keys.ts";
-import { type Claim, covers, lastingMs, type Stamps, stampOf } from "../rules.ts";
+import { type Claim, lastingMs, type Stamps, stampOf } from "../rules.ts";
 import type { Answer } from "../single/voter.ts";
 import { FIRST_KEEPER, type Grant, type Kind, type Lock, type Place, type Request } from "../table/calls.ts";
 import { holderOf } from "../table/holder.ts";
@@ -213,12 +213,10 @@ export class HeldLock implements Claimant, Lock {
 
   /** By server: what the lease knows of the votes that have counted (C5). */
   get stamps(): Stamps {
-    let stamps = this.#stamps;
-    // The second copy has no spare room.
-    for (const vote of this.round?.counted ?? [])
-      if (!covers(stamps[vote.server], vote))
-        stamps = Object.assign(stamps.slice(), { [vote.server]: stampOf(vote) }).slice();
-    return stamps;
+    const stamps = this.#stamps.slice();
+    for (const vote of this.round?.counted ?? []) stamps[vote.server] = stampOf(vote);
+    // The copy has no spare room.
+    return stamps.slice();
   }
 
   /** The time until the servers end it. */
@@ -295,7 +293,7 @@ export class HeldLock implements Claimant, Lock {
   /** A round that has won and has all its answers leaves only stamps. Keeping it would make a renewal take half as long again. */
   retireRound(): void {
     const { round } = this;
-    if (round?.win === undefined || round.isPending) return;
+    if (round?.win === undefined || round.isPending || this.#fleet.shared.context.keepsRounds) return;
     this.#stamps = this.stamps;
     this.#diedOn |= round.diedOn;
     this.round = undefined;

@@ -24,6 +24,8 @@ export interface FleetContext {
   readonly databases?: readonly number[];
   /** For holdfast/redlock on several servers, whose plain holders can't be told of a loss: quarantines wait out every whole ttl. */
   readonly notesWholeTtl?: boolean;
+  /** For holdfast/redlock, which reports the votes on a lock's last extension. */
+  readonly keepsRounds?: boolean;
   /** For the commands: a locker that takes no user's lock, and asks of its servers all that one with locks would. */
   readonly isOnlooker?: boolean;
 }

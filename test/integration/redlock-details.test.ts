@@ -62,6 +62,11 @@ function faultsTold(redlock: Redlock): Error[] {
 }
 
 describe("attempt statistics", () => {
+  test("an extended lock has the votes on its extension", async () => {
+    const lock = await over(clientsOf(await servers(1))).acquire(["a"], LONG_MS);
+    expect((await statsOf(await lock.extend(LONG_MS))).map(({ votesFor }) => votesFor.size)).toEqual([1]);
+  });
+
   test.each([1, 3])(
     "if the same Redlock instance holds the key, every attempt has a ResourceLockedError from all %i nodes",
     async (size) => {

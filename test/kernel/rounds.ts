@@ -65,7 +65,13 @@ export function fleetOf(servers = 3, terms = {}) {
       take: (ballot: Ballot, bits: number) => among(bits).forEach(({ ballots }) => ballots.push(ballot)),
       give: (each: Releaser, bits: number) => among(bits).forEach(({ releases }) => releases.push(each)),
     },
-    shared: { gate: new Gate(), undoing: new OpenCalls(), releases: 0, unique: () => `me.${serial++}` },
+    shared: {
+      context: {},
+      gate: new Gate(),
+      undoing: new OpenCalls(),
+      releases: 0,
+      unique: () => `me.${serial++}`,
+    },
     get standings() {
       return voters.map(({ standing }) => standing);
     },

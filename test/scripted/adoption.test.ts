@@ -123,3 +123,18 @@ test("detach waits for an extension in flight", async () => {
   expect(isDetached).toBe(false);
   await simulation.run(Promise.all([extending, detaching]));
 });
+
+test.each([1, 3])(
+  "on %d servers, the adopter after a crashed one keeps its lease through its renewals",
+  async (nodes) => {
+    const options = { restartGuard: "strict", quarantineTtlMs: TTL_MS, ttlMs: 10 * TTL_MS };
+    const { simulation, a, b, c } = await world("second adopter", nodes, options);
+    const token = await simulation.run(a.locker.acquire("k").then((lease) => lease.detach()));
+    await simulation.run(b.locker.adopt(token));
+    b.crash();
+    await simulation.pass(1.2 * TTL_MS);
+    const lease = await simulation.run(c.locker.adopt(token));
+    await simulation.pass(2 * TTL_MS);
+    expect(lease.isHeld()).toBe(true);
+  },
+);

@@ -101,3 +101,17 @@ test("readers are extended in batches, and stay readers, also after a downgrade"
     expect(await simulation.run(theirs.tryAcquire(key, options))).toBeDefined();
   }
 });
+
+test(
+  "more locks than rounds may be in flight are all put back long before their next extension",
+  { tags: ["slow"] },
+  async () => {
+    const here = await world("a", { ttlMs: 10_000 }, 1);
+    const { simulation } = here;
+    const keys = Array.from({ length: 1_100 }, (_, index) => `k${index}`);
+    const leases = await simulation.run(Promise.all(keys.map((key) => client(here, 0).locker.acquire(key))));
+    await restart(here, simulation.servers[0]);
+    await simulation.pass(500);
+    expect(leases.filter(({ key, holder }) => simulation.servers[0]?.get(key) !== holder)).toEqual([]);
+  },
+);

@@ -118,7 +118,8 @@ export class SharedLocker {
     const { options, ...setup } = this.#setup;
     const warn = (code: string, message: string) => machine.warn(code, withFacadeNames(message));
     const notesWholeTtl = serverCountOf(this.#clients) > 1;
-    return new Locker(options, { ...machine, warn, callKinds: unlimitedKinds, notesWholeTtl, ...setup });
+    const own = { warn, callKinds: unlimitedKinds, notesWholeTtl, keepsRounds: true };
+    return new Locker(options, { ...machine, ...own, ...setup });
   }
 
   #matches(clients: readonly RedlockClient[], settingsKey: string): boolean {

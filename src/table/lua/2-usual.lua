@@ -76,7 +76,7 @@ elseif is_usual then
       ends, relied = max(ends, age + lasts), max(relied, age + math.min(lasts, ARGV[2]))
       known = fence + 0 > (known == '-' and 0 or first + known) and format('%.0f', fence - first) or known
       next_tail = format('%s %.0f %.0f %s %s', start, ends, relied, bound, known)
-      left = ends == age + lasts and ttl or math.ceil((ends - age) / 1000)
+      left = ends == age + lasts and ttl or format('%.0f', math.ceil((ends - age) / 1000))
       local size = #reply
       reply[2], reply[size + 1], reply[size + 2], reply[size + 3] = max(reply[2], fence), at - 1, false, false
       reply[size + 4], reply[size + 5] = born + 0, 0
@@ -84,8 +84,10 @@ elseif is_usual then
     words[2 * at - 1], words[2 * at], ttls[at] = KEYS[at + 1], holder .. next_tail, left
   end
   if #ttls == #KEYS - 1 then
+    -- T8
+    call('HDEL', TABLE, '')
     for at = 1, #ttls do
-      call('PEXPIRE', KEYS[at + 1], ttls[at])
+      call('SET', KEYS[at + 1], values[at], 'PX', ttls[at])
     end
     call('HSET', TABLE, MARK, format('%.0f', reply[2]), unpack(words))
     return reply

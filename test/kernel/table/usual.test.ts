@@ -67,5 +67,5 @@ test("the script that the tests take for the rules has no short way", () => {
   const server = Object.assign(new Server(), { script: ONLY_RULES });
   server.take();
   server.take({ kind: "extend", fence: at(0) });
-  expect(server.commands).not.toContain("PEXPIRE");
+  expect(server.commands).not.toContain("MGET");
 });
