@@ -96,7 +96,7 @@ export function update(path, content) {
  *
  * @type {Plugin}
  */
-const requiredLate = {
+export const requiredLate = {
   name: "required-late",
   transform: {
     filter: { code: "export function ioredis(" },

@@ -245,6 +245,19 @@ describe("at run time", () => {
     expect(stdout).toBe("true\nfalse\ntrue\n");
   });
 
+  test("the thread for maxBlockMs runs the installed ioredis", async () => {
+    const own = mkdtempSync(join(tmpdir(), "holdfast-thread-"));
+    const flags = ["--prefer-offline", "--no-audit", "--no-fund", "--ignore-scripts", "--prefix", own];
+    await run("npm", ["install", ...flags, join(project, packed.filename)]);
+    const ioredis = join(own, "node_modules", "ioredis", "built", "index.js");
+    const note = `require("node:fs").writeSync(1, require("node:worker_threads").isMainThread ? "main " : "thread ");`;
+    writeFileSync(ioredis, `${readFileSync(ioredis, "utf8")}\n${note}`);
+    const program = `const locker = require("holdfast").createLocker({ mode: "single", nodes: [{ host: "127.0.0.1", port: 1 }] });
+      locker.using("k", { maxBlockMs: 100, waitMs: 0 }, () => {}).catch(() => locker.close());`;
+    const { stdout } = await run(process.execPath, ["-e", program], { cwd: own });
+    expect(stdout).toBe("main thread ");
+  });
+
   test("chaos scenarios find their helper programs when loaded through CommonJS", async () => {
     writeFileSync(
       join(project, "chaos.cjs"),

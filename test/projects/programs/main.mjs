@@ -3,7 +3,8 @@ import { createLocker } from "holdfast";
 const nodes = process.env.REDIS_URLS.split(",");
 for (const options of [
   { mode: "memory" },
-  { mode: "single", nodes: [process.env.SINGLE_URL] },
+  // With options, the thread needs ioredis too.
+  { mode: "single", nodes: [{ host: "127.0.0.1", port: Number(new URL(process.env.SINGLE_URL).port) }] },
   { mode: "quorum", nodes },
   { mode: "cluster", nodes: [process.env.CLUSTER_URL] },
 ]) {
