@@ -124,8 +124,9 @@ export const FAILOVER_SCENARIOS: readonly Scenario[] = [
       "The same under trust: the holder leaves the old primary at the switch, so two holders last at most one TTL.",
     ...behind("sentinel", 1),
     locker: { mode: "single", restartGuard: "trust", ttlMs: TTL_MS },
-    steps: ISOLATED,
-    afterMs: 3 * TTL_MS,
+    // The holder keeps its lease if it reaches the new primary before a rival does.
+    steps: [...ISOLATED, { afterMs: 3 * TTL_MS, fault: { do: "kill a client", clients: [1] } }],
+    afterMs: 2 * TTL_MS,
     expect: {
       breaks: "a new primary knows every lock",
       outcomes: [
