@@ -5,7 +5,7 @@
  */
 import type { Instant } from "../clock/clock.ts";
 import { assert } from "../support/assert.ts";
-import { OwnAbort } from "../support/callbacks.ts";
+import { OwnAbort } from "../support/own-abort.ts";
 import { checkCalls, NO_ARGUMENTS, warnOfUnknownOptions } from "../call-forms.ts";
 import { LeaseLostError, OptionRangeError } from "../errors.ts";
 import type { HeldLock, ReleaseReport } from "../quorum/lock.ts";

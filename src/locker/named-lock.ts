@@ -27,7 +27,7 @@ export interface KeyedCalls {
 
 /** `lock` acquires in other libraries, and takes more than a name there. A program that goes on to call the result's methods is still correct. */
 export function checkLockCall(given: ArrayLike<unknown>): void {
-  const surplus = surplusOf(Array.from(given), 1);
+  const surplus = given.length > 1 ? surplusOf(Array.from(given), 1) : [];
   if (surplus.length === 0) return;
   const message = `lock(name) only names a lock and acquires nothing, so it cannot use ${shown(surplus[0])}: write using(key, body) or acquire(key, { ttlMs })`;
   if (surplus.some((each) => typeof each === "function")) throw new ConfigError(message);

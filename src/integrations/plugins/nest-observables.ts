@@ -23,7 +23,8 @@ import { catchError, debounceTime, map, startWith, switchMap, take, takeUntil, t
 import { ConfigError, LeaseLostError } from "../../errors.ts";
 import { controlOf } from "../../lease/lease-control.ts";
 import { Lease } from "../../lease/lease.ts";
-import { OwnAbort, SavedContext } from "../../support/callbacks.ts";
+import { SavedContext } from "../../support/callbacks.ts";
+import { OwnAbort } from "../../support/own-abort.ts";
 import { warnOnce } from "../../support/warn-once.ts";
 
 /** How long a lease waits for the first subscriber. Longer blocks the key for a result that is never used; shorter locks twice more often. */

@@ -18,7 +18,8 @@ export function listOf(resources: unknown): string[] {
 
 /** Each key once. redlock always grants an empty list, so that gets a key of its own, from `unique`. */
 export function keysOf(resources: readonly unknown[], unique: () => string): readonly string[] {
-  return resources.length === 0 ? [`holdfast:nothing:${unique()}`] : [...new Set(resources.map(keyOf))];
+  const keys = resources.length === 0 ? [`holdfast:nothing:${unique()}`] : resources.map(keyOf);
+  return keys.length === 1 ? keys : [...new Set(keys)];
 }
 
 /** The text that ioredis sends for the value. */

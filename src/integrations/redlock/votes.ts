@@ -10,27 +10,54 @@ import { type ExecutionStats, ResourceLockedError } from "./errors.ts";
 /** A server's vote, by the index of its client; undefined if it did not vote. */
 export type VoteOf = (index: number) => "for" | Error | undefined;
 
-/** Clients have passwords, and logs print errors with their statistics. The votes are getters, which `inspect` does not call. */
 export function statsOf(clients: readonly Client[], voteOf: VoteOf): ExecutionStats {
-  const [votesFor, votesAgainst] = [new Set<Client>(), new Map<Client, Error>()];
-  clients.forEach((client, index) => {
-    const vote = voteOf(index);
-    if (vote === "for") votesFor.add(client);
-    else if (vote !== undefined) votesAgainst.set(client, vote);
-  });
-  const sizes = { membershipSize: clients.length, quorumSize: quorumOf(clients.length) };
-  const stats = {
-    ...sizes,
-    get votesFor() {
-      return votesFor;
-    },
-    get votesAgainst() {
-      return votesAgainst;
+  return new Stats(clients, voteOf);
+}
+
+/** Clients have passwords, and logs print errors with their statistics. The votes are getters, which `inspect` does not call. */
+class Stats implements ExecutionStats {
+  readonly membershipSize: number;
+  readonly quorumSize: number;
+  declare readonly votesFor: Set<Client>;
+  declare readonly votesAgainst: Map<Client, Error>;
+  readonly #for = new Set<Client>();
+  readonly #against = new Map<Client, Error>();
+
+  /** Own properties, so that a copy has them. With functions of its own, each object would have another shape. */
+  static readonly #FOR = votesBy((stats) => stats.#for);
+  static readonly #AGAINST = votesBy((stats) => stats.#against);
+
+  constructor(clients: readonly Client[], voteOf: VoteOf) {
+    this.membershipSize = clients.length;
+    this.quorumSize = quorumOf(clients.length);
+    Object.defineProperty(this, "votesFor", Stats.#FOR);
+    Object.defineProperty(this, "votesAgainst", Stats.#AGAINST);
+    clients.forEach((client, index) => {
+      const vote = voteOf(index);
+      if (vote === "for") this.#for.add(client);
+      else if (vote !== undefined) this.#against.set(client, vote);
+    });
+  }
+
+  [inspect.custom](): object {
+    const { membershipSize, quorumSize } = this;
+    return {
+      membershipSize,
+      quorumSize,
+      votesFor: this.#for.size,
+      votesAgainst: [...this.#against.values()],
+    };
+  }
+}
+
+function votesBy(read: (stats: Stats) => unknown): PropertyDescriptor {
+  return {
+    configurable: true,
+    enumerable: true,
+    get(this: Stats) {
+      return read(this);
     },
   };
-  return Object.defineProperty(stats, inspect.custom, {
-    value: () => ({ ...sizes, votesFor: votesFor.size, votesAgainst: [...votesAgainst.values()] }),
-  });
 }
 
 export function votesIn(reports: readonly NodeReport[], resourceCount: number): VoteOf {

@@ -1,7 +1,7 @@
 /** Leader election: the leader holds a lock, and its term is the lock's fence, so terms are unique and increasing. */
 import { controlOf } from "../../lease/lease-control.ts";
 import type { KeyedCalls } from "../../locker/named-lock.ts";
-import { OwnAbort } from "../../support/callbacks.ts";
+import { OwnAbort } from "../../support/own-abort.ts";
 import { type Ends, hasAborted, sleep } from "../../clock/latch.ts";
 import type { Lease } from "../../lease/lease.ts";
 import { checkFunction, checkOwner, namedOptions } from "../../options/checks.ts";

@@ -108,7 +108,8 @@ export class Semaphore {
     this.key = key;
     this.permits = permits;
     this.#parts = parts;
-    this.#shard = parts.shards.of(this.#nodeKeys(this.#slotKeys())); // Throws if the slots span shards.
+    // Throws if the slots span shards.
+    this.#shard = parts.shards.of(this.#nodeKeys(parts.shards.all.length > 1 ? this.#slotKeys() : [key]));
     this.#slots = new Slots(permits, parts.entropy.random());
   }
 
@@ -302,7 +303,7 @@ export class Semaphore {
 
   /** A hint only: the slots that are free in most of the first quorum of replies. Without a quorum, any slot may be. */
   async #freeSlots(among: readonly number[] = this.#slots.all): Promise<number[]> {
-    const fleet = this.#shard.fleets.of(this.#nodeKeys(this.#slotKeys().slice(0, 1)));
+    const fleet = this.#shard.fleets.of(this.#nodeKeys([slotKey(this.key, 0)]));
     const { quorum } = fleet;
     const nodeKeys = this.#nodeKeys(among.map((slot) => slotKey(this.key, slot)));
     const snapshots = (
