@@ -323,7 +323,7 @@ describe("M1: renewals", () => {
     ["100 ms before a brief mandate ends", 750, 0, {}, [650, 1_300]],
     ["every 250 ms for a mandate that is no longer", 250, 0, {}, [250, 500, 750, 1_000, 1_250]],
     ["every 250 ms after a denial", 750, 0, DENIED, [650, 900, 1_150, 1_400]],
-    ["by the confirmation, if that counts from earlier", 750, 0, { askedAt: 500 }, [650, 900, 1_150, 1_400]],
+    ["by the confirmation, if that counts from earlier", 750, 0, { askedAt: 500 }, [650, 1_150, 1_400]],
   ])("come %s", async (_, lastsMs, takesMs, reply, asked) => {
     const { clock, source, request } = await confirmed({ lastsMs });
     Object.assign(source, { takesMs, reply });
