@@ -172,13 +172,13 @@ export class Mandate {
 
   /** At a multiple of the period, so that the lockers of a process ask together, and share one question. */
   get #dueAt(): Instant {
-    const { lastsMs = Infinity } = this;
+    const { lastsMs = MANDATE_MS } = this;
     const leadMs = LEAD_MS * Math.round(1 + (2 * this.#tookMs) / LEAD_MS);
     const goodMs = Math.ceil(Math.max(lastsMs / 2, lastsMs - leadMs));
     const periodMs = Math.min(RENEWAL_MS.most, goodMs);
     const { calledAt = -Infinity, askedAt = -Infinity } = this.#held ?? {};
     // A cluster's confirmation counts from before its question.
-    return Math.min((Math.floor(calledAt / periodMs) + 1) * periodMs, askedAt + Math.min(goodMs, MANDATE_MS));
+    return Math.min((Math.floor(calledAt / periodMs) + 1) * periodMs, askedAt + goodMs);
   }
 
   #plan(): void {

@@ -1,6 +1,7 @@
--- Most calls have only exclusive locks on one key each, and nobody waits for those. No further rule applies to them, so they end
--- here: creating the functions of the later files would take longer than such a call. They compare and join numbers as
--- texts, since converting them would cost a tenth more.
+-- Most calls have only exclusive locks on one key each, for which nobody waits. No further rule applies to them, so
+-- they end here: creating the functions of the later files would take longer than such a call. They compare and join
+-- numbers as texts where they can, since converting them would cost a tenth more. A test compares each short way with
+-- the rules that it skips.
 
 local function is_below(digits, other)
   return #digits < #other or (#digits == #other and digits < other)
