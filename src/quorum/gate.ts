@@ -23,9 +23,11 @@ export class Gate {
 
   /** Undefined if the round may begin at once. Call `leave` when it is decided. */
   enter(kind: Kind): Promise<void> | undefined {
-    if (!this.isFull || (kind === "lock" && this.#locks < LOCKS_MIN)) return void this.#add(kind, 1);
     const waiting = kind === "lock" ? this.#waitingLocks : this.#renewals;
-    return new Promise((resolve) => waiting.push(() => resolve(this.#add(kind, 1))));
+    if (this.isFull && (kind === "renewal" || this.#locks >= LOCKS_MIN))
+      return new Promise((resolve) => waiting.push(() => resolve(this.#add(kind, 1))));
+    this.#add(kind, 1);
+    return undefined;
   }
 
   /** Runs `renew` when it can enter at once. Thousands of suspended functions would make a client that is behind twice as slow. */

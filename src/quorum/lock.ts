@@ -282,12 +282,19 @@ export class HeldLock implements Claimant, Lock {
     this.#diedOn |= round.diedOn;
     if (this.releasing !== undefined) return;
     if (round !== this.round) return this.#onEarlierAnswer(round);
-    const isNews = round.win !== undefined && !round.hasCounted;
-    if (isNews) this.renewer?.beforeWin();
-    if (isNews) this.#count(round);
-    if (isNews || (round.win === undefined && (round.isGone || !round.isPending)))
-      this.renewer?.onRound(round);
-    if (this.renewer !== undefined) this.retireRound();
+    if (round.win !== undefined) this.#onWinningAnswer(round);
+    else if (round.isGone || !round.isPending) this.renewer?.onRound(round);
+  }
+
+  #onWinningAnswer(round: Round): void {
+    const { renewer } = this;
+    if (!round.hasCounted) {
+      renewer?.beforeWin();
+      this.#count(round);
+      renewer?.onRound(round);
+    }
+    // An adopter reads the round first.
+    if (renewer !== undefined) this.retireRound();
   }
 
   /** A round that has won and has all its answers leaves only stamps. Keeping it would make a renewal take half as long again. */

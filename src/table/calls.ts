@@ -284,7 +284,7 @@ export function answersIn(
   if (refusal || incarnation === undefined)
     return requests.map(() => ({ reason: refusal || "changed", nowUs }));
   let grant: Grant = { server, incarnation, nowUs, mark, born: mark, waiters: 0 };
-  const answers = new Array<Grant | Refusal>(requests.length);
+  const answers = Array<Grant | Refusal>(requests.length);
   for (let request = 0, at = 4; request < answers.length; request++) {
     answers[request] = grant;
     if (at >= reply.length || reply[at] !== request) continue;

@@ -47,9 +47,9 @@ const step = fc.oneof(
   ),
 );
 
-test("any calls get the same replies and leave the same state with the short ways and without", () => {
+test("any calls get the same replies and leave the same state with the short ways and without", async () => {
   const terms = oneOf(LONE, QUORUM, { ...LONE, isGuarded: false }, { ...QUORUM, hasForeignClients: true });
-  fc.assert(
+  await fc.assert(
     fc.property(terms, fc.array(step, { minLength: 12, maxLength: 12 }), (each, steps) => {
       const [usual, general] = [new Server(each), Object.assign(new Server(each), { script: ONLY_RULES })];
       for (const server of [usual, general]) server.takeAll([{ key: "a" }, { key: "b" }, { key: "c" }]);

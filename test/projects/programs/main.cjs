@@ -5,7 +5,7 @@ async function main() {
   for (const options of [
     { mode: "memory" },
     // With options, the thread needs ioredis too.
-{ mode: "single", nodes: [{ host: "127.0.0.1", port: Number(new URL(process.env.SINGLE_URL).port) }] },
+    { mode: "single", nodes: [{ host: "127.0.0.1", port: Number(new URL(process.env.SINGLE_URL).port) }] },
     { mode: "quorum", nodes },
     { mode: "cluster", nodes: [process.env.CLUSTER_URL] },
   ]) {
