@@ -265,8 +265,14 @@ export class PrimaryVoter extends RedisVoter implements TablesOwner {
     this.#cluster.of(releaser.keys).outbox.give(releaser, 1);
   }
 
-  override scan(prefix: string, slots: readonly number[] = this.slots): Promise<Scan | Fault> {
-    return scanTables(this.link, slots.map(tableOf), prefix, this.peers.clock, readerOf(this.#move));
+  /** It may be the first request to meet a slot that has moved. */
+  override async scan(prefix: string, slots: readonly number[] = this.slots): Promise<Scan | Fault> {
+    const { link, peers } = this;
+    const found = await scanTables(link, slots.map(tableOf), prefix, peers.clock, readerOf(this.#move));
+    const unserved = found.reason === undefined ? undefined : UNSERVED[found.cause ?? "other"];
+    if (unserved === undefined) return found;
+    this.#cluster.topology.noteMove();
+    return { reason: "error", detail: unserved.detail };
   }
 
   /** Takes the slot that was used last, since one hash tag may have all keys, and the next few of the others. */

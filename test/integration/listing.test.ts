@@ -96,6 +96,21 @@ test("through a cluster's failover and a slot's move, serve keeps a lock and nam
   expect(await locker.list()).toMatchObject([{ key: "job", holder: lease.holder }]);
 });
 
+test("a locker that takes no lock lists one whose slot has just moved", async () => {
+  await using cluster = await startRedisCluster();
+  const [own, locker] = [
+    lockerOf(cluster.urls, { mode: "cluster" }),
+    lockerOf(cluster.urls, { mode: "cluster" }),
+  ];
+  const { holder } = await (await own.acquire("job", { ttlMs: 600_000 })).detach();
+  await locker.list();
+  const slot = slotOf("job");
+  for (const away of [8_192, 1]) {
+    await cluster.moveSlot(slot, (await cluster.ownerOf((slot + away) % 16_384))!);
+    expect(await locker.list()).toMatchObject([{ key: "job", holder }]);
+  }
+});
+
 test("list and forceRelease cover every shard", async () => {
   const { urls } = await servers(2);
   const locker = lockerOf([], { nodes: undefined, shards: { a: urls.slice(0, 1), b: urls.slice(1) } });
