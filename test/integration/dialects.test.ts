@@ -222,11 +222,13 @@ describe.each(["volatile-lru", "allkeys-lru"])("with the policy %s", (policy) =>
       await mine.init();
       await mine.acquire("k");
       await theirs.using("other", () => {});
-      await evict(node, "k");
+      // Each extension makes the key the last that Redis would choose, so it must evict them all.
+      await node.cli("CONFIG", "SET", "maxmemory", "1");
+      await expect.poll(() => node.cli("EXISTS", "k"), PATIENTLY).toBe(0);
       await node.cli("CONFIG", "SET", "maxmemory", "100mb");
-      // Only `allkeys` may have taken the table too.
+      // Only `allkeys` has taken the table too. With a `waitMs` of 0, the call would wait for that quarantine.
       const codes = ["ACQUIRE_TIMEOUT", ...(policy === "allkeys-lru" ? ["QUORUM_UNREACHABLE"] : [])];
-      expect(await failure(theirs.acquire("k", { waitMs: 0 }))).toMatchObject({
+      expect(await failure(theirs.acquire("k", { waitMs: 3_000 }))).toMatchObject({
         code: expect.toBeOneOf(codes),
       });
     },
